@@ -173,7 +173,19 @@ let package = Package(
   ],
   targets: [
     // C
-    .target(name: "CMartletSupport", path: "Sources/Support/C/CSupport"),
+    .target(
+      name: "CMartletSupport",
+      path: "Sources/Support/C/CSupport",
+      cSettings: Context.environment["MARTLET_COMMIT"].map {
+        [.define("MARTLET_COMMIT", to: "\"\($0)\"")]
+      }
+    ),
+    .target(
+      name: "CMartletCrashReport",
+      dependencies: ["CMartletSupport"],
+      path: "Sources/Support/C/CCrashReport",
+      linkerSettings: [.unsafeFlags(["-Xlinker", "--wrap=pthread_create"])]
+    ),
     .target(name: "CMartletFibers", path: "Sources/Support/C/CFibers"),
     .target(name: "CMartletWithoutProc", path: "Sources/Support/C/CWithoutProc"),
     .target(
@@ -563,7 +575,9 @@ let package = Package(
     ),
     layer(
       "Client/Health",
-      on: ["Base", "JSON", "Terminal", "Proto", "RPC", "MartletClient", "KeyTools"],
+      on: [
+        "Base", "JSON", "Terminal", "Proto", "RPC", "MartletClient", "KeyTools", "Flags", "Threads",
+      ],
       settings: unoptimized + testable
     ),
     layer(
@@ -605,7 +619,7 @@ let package = Package(
         "Base", "Events", "Flags", "Terminal", "Sockets", "Membership", "Enrollment",
         "MartletServer", "Pod", "ProxySupport", "GRPCProxy", "Gateway", "Repair", "Startup",
       ],
-      [nioCore, nioPosix, logging],
+      ["CMartletCrashReport", nioCore, nioPosix, logging],
       settings: unoptimized
     ),
     program(
@@ -625,7 +639,7 @@ let package = Package(
         "Base", "Crypto", "Files", "Flags", "JSON", "Terminal", "Threads", "Discovery", "Proto",
         "RPC", "RPCServer", "TLS", "Credentials", "MartletClient", "KeyTools", "Health", "Console",
       ],
-      [logging],
+      ["CMartletCrashReport", logging],
       exclude: ["README.md"],
       settings: compact + testable
     ),
@@ -635,7 +649,7 @@ let package = Package(
         "Base", "Crypto", "Files", "Flags", "JSON", "Terminal", "Threads", "ObjectStore", "Proto",
         "MemberFiles", "Replica", "Repair", "BackupFormat", "EtcdFiles", "OfflineTools",
       ],
-      [argumentParser],
+      ["CMartletCrashReport", argumentParser],
       settings: compact
     ),
 

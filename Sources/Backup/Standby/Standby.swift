@@ -178,7 +178,7 @@ package final class Standby: Sendable {
     if let failure, !request.force {
       throw RPCStatus(
         .failedPrecondition,
-        "etcdserver: the standby cannot read the rest of the backup: \(failure)"
+        "\(StatusKind.backupUnreadable.text): \(failure)"
       )
     }
     let promotion = Promotion(

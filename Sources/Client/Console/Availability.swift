@@ -1,6 +1,7 @@
 import MartletClient
 import MartletJSON
 import MartletKeyTools
+import MartletRPC
 
 /// A page that only some clusters and users have. Its absence is a response with one sentence, not a failure.
 struct Availability: Sendable {
@@ -28,7 +29,7 @@ struct Availability: Sendable {
       return "they require a member that runs Martlet \(release) or later, and this endpoint is "
         + "etcd, an earlier release or a proxy"
     }
-    if error.isLinearizableReadAtStandby { return "this endpoint is a standby" }
+    if error.kind == .readAtStandby { return "this endpoint is a standby" }
     guard error.isFailedPrecondition else { return nil }
     let message = error.message.trimmingPrefix("etcdserver: ").trimmingPrefix("martlet: ")
     return message.filter { $0 != "`" }

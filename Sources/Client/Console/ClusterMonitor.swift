@@ -1,4 +1,6 @@
 import MartletClient
+import MartletProto
+import MartletRPC
 import Synchronization
 
 /// Asks the members how they are, again and again, and remembers the rates of the last minutes. Thread-safe.
@@ -106,7 +108,7 @@ final class ClusterMonitor: Sendable {
     // Members write an entry to their logs for the question, so it is asked only when one of them says that there is
     // an alarm.
     let errors = report.readings.values.flatMap { $0.status.errors }
-    if errors.contains(where: { $0.contains("alarm:") }) {
+    if errors.contains(where: { Etcdserverpb.AlarmMember(statusError: $0) != nil }) {
       let maintenance = client.maintenance.withDeadline(Self.patience)
       report.alarms = (try? await maintenance.alarms()) ?? []
     }

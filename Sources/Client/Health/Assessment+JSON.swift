@@ -1,3 +1,4 @@
+import MartletBase
 import MartletClient
 package import MartletJSON
 import MartletProto
@@ -32,7 +33,9 @@ extension Assessment {
       "id": hex(member.id), "name": .string(member.name),
       "role": .string(cluster.roleText(of: member)), "state": .string(member.state.rawValue),
       "down_seconds": isDown ? member.downSeconds.map { .integer($0) } : nil,
-      "failure": text(member.failure), "version": text(member.version),
+      "failure": text(member.failure),
+      "failure_kind": member.fault.map { .string($0.kind.rawValue) },
+      "version": text(member.version),
       "peer_urls": .strings(member.peerURLs), "client_urls": .strings(member.clientURLs),
       "report": member.report.map(json),
     ]
@@ -49,6 +52,18 @@ extension Assessment {
       "leader_priority": .integer(report.leaderPriority),
       "data_dir": text(report.dataDirectory), "certificates": .array(report.certificates.map(json)),
       "backup": report.backup.map { json($0) }, "operations": .array(report.operations.map(json)),
+      "memory": report.memory.map { json($0) },
+      "recent_crashes": report.memory.map { _ in .integer(report.recentCrashes) },
+    ]
+  }
+
+  private static func json(_ memory: Martletpb.MemoryReport) -> JSONValue {
+    [
+      "limit_bytes": memory.limitBytes > 0 ? .integer(memory.limitBytes) : nil,
+      "anonymous_bytes": .integer(memory.anonymousBytes),
+      "mapped_bytes": .integer(memory.mappedBytes),
+      "held_bytes": .object(memory.holders.map { ($0.name, .integer($0.bytes)) }),
+      "closed_connections": .integer(memory.closedConnections),
     ]
   }
 
@@ -113,7 +128,7 @@ extension Assessment {
   private static func json(_ result: EndpointResult) -> JSONValue {
     [
       "endpoint": .string(result.endpoint), "member_id": result.view.map { hex($0.observerID) },
-      "failure": result.failure.map { .string($0) },
+      "failure": result.failure().map { .string($0) },
     ]
   }
 
@@ -122,6 +137,7 @@ extension Assessment {
       ["text": .string(step.text), "command": step.command.map { .string($0) }]
     }
     return [
+      "code": .string(problem.code.rawValue),
       "severity": .string(problem.severity.rawValue), "summary": .string(problem.summary),
       "cause": text(problem.cause), "steps": .array(steps),
     ]

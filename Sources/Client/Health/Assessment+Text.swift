@@ -35,6 +35,7 @@ extension Assessment {
     }
     let sections: [(heading: String, lines: [String])] = [
       ("Alarms", alarms.isEmpty ? ["none"] : alarms), ("Space", Self.space(cluster)),
+      ("Memory", Self.memory(cluster)),
       ("In progress", Self.operations(cluster)), ("Backup", cluster.backupLines),
       ("Standby of", cluster.standbyLines),
       ("Certificates", certificates(cluster)), ("Versions", Self.versions(cluster)),
@@ -55,6 +56,15 @@ extension Assessment {
         text += ", \(ByteCount.text(report.diskFreeBytes)) free on disk"
       }
       return text
+    }
+  }
+
+  private static func memory(_ cluster: ClusterView) -> [String] {
+    cluster.members.compactMap { member in
+      guard let memory = member.report?.memory, memory.anonymousBytes > 0, memory.limitBytes > 0
+      else { return nil }
+      return
+        "\(member.label): \(ByteCount.text(memory.anonymousBytes)) of \(ByteCount.text(memory.limitBytes))"
     }
   }
 
@@ -89,7 +99,13 @@ extension Assessment {
       let isAll = members.count == cluster.members.count
       return Wording.printable(version) + (isAll ? "" : " on \(Wording.list(members.map(\.label)))")
     }
-    return lines + (cluster.featureLevel == 0 ? [] : ["feature level \(cluster.featureLevel)"])
+    guard cluster.featureLevel > 0 else { return lines }
+    let isWaiting: Bool = cluster.members.contains {
+      $0.report?.offeredLevel ?? 0 > cluster.featureLevel
+    }
+    let meaning: String =
+      isWaiting ? " (newer features are enabled once all members run and support them)" : ""
+    return lines + ["feature level \(cluster.featureLevel)\(meaning)"]
   }
 
   private static func lines(of problem: Problem, _ style: Style) -> [String] {
@@ -102,7 +118,7 @@ extension Assessment {
       lines += wrapped(step.text).enumerated().map { ($0 == 0 ? "  - " : "    ") + $1 }
       if let command = step.command { lines.append("      " + style.paint(command, .bold)) }
     }
-    return lines
+    return lines + ["  Code: \(problem.code.rawValue)"]
   }
 
   private static func wrapped(_ text: String) -> [String] {

@@ -1,3 +1,4 @@
+import MartletBase
 package import MartletClient
 import MartletProto
 
@@ -47,15 +48,13 @@ package struct Assessment: Sendable {
     found =
       cluster.divergenceProblems + cluster.excludedMemberProblems + found + cluster.keptFileProblems
     found += cluster.recordedTimeProblems
-    found += cluster.machineProblems
+    found += cluster.machineProblems + cluster.handshakeProblems + cluster.processProblems
     found += cluster.settingProblems + cluster.unequalSpaceProblems
     found += cluster.auditProblems + cluster.accessProblems
     found += cluster.backupProblems + cluster.certificateProblems(now: now) + ownCertificateProblems
     found += cluster.credentialProblems(now: now, except: certificate?.serial)
     found += cluster.clockProblems(now: now) + endpointProblems(cluster) + cluster.notes
-    if cluster.members.contains(where: { $0.report?.runsInPod == true }) {
-      found = found.map(\.forPods)
-    }
+    found = cluster.deployed(found)
     problems = [.critical, .warning, .note].flatMap { level in found.filter { $0.severity == level }
     }
     switch problems.first?.severity {
@@ -125,7 +124,7 @@ package struct Assessment: Sendable {
   private mutating func assessWithoutView() {
     let leaderless = endpoints.filter(\.isLeaderless)
     let isAnyConnected = endpoints.contains {
-      if case .withheld = $0.outcome { true } else { false }
+      if case .unreachable = $0.outcome { false } else { !$0.isLeaderless }
     }
     if !leaderless.isEmpty, !isAnyConnected {
       hasQuorum = false
@@ -144,34 +143,41 @@ package struct Assessment: Sendable {
   private static func problem(
     with result: EndpointResult,
     _ severity: Problem.Severity,
-    _ steps: [Problem.Step]
+    _ steps: [Remedy]
   ) -> Problem {
-    let state =
+    let (code, state): (ProblemCode, String) =
       switch result.outcome {
-      case .unreachable: "is unreachable"
-      case .leaderless: "has no leader"
-      case .withheld, .view: "does not describe its cluster"
+      case .unreachable: (.endpointUnreachable, "is unreachable")
+      case .leaderless: (.endpointLeaderless, "has no leader")
+      case .repairing: (.memberRepairing, "does not describe its cluster")
+      case .withheld, .lockedStandby, .view: (.endpointNoReport, "does not describe its cluster")
       }
-    return Problem(severity, "\(result.endpoint) \(state)", cause: result.failure ?? "", steps)
+    return Problem(
+      code,
+      severity,
+      "\(result.endpoint) \(state)",
+      cause: result.failure() ?? "",
+      steps
+    )
   }
 
   /// The remedies when no endpoint describes the cluster.
-  private func steps(for result: EndpointResult) -> [Problem.Step] {
+  private func steps(for result: EndpointResult) -> [Remedy] {
     let relay = "If this is a gateway, proxy or tunnel, check the members behind it."
     switch result.outcome {
-    case .unreachable(let cause):
+    case .unreachable(let fault):
       let check =
         "Check that the member is running, and that --endpoints and the TLS flags are right."
-      let credentials = Problem.Step(
+      let credentials = Remedy(
         "If the cluster was created by martlet init, get credentials on a member's machine:",
         Self.adminConfigCommand
       )
       let lacksCredentials =
-        certificate == nil && (cause.contains("TLS") || cause.contains("certificate"))
+        certificate == nil && (fault.kind.isOfTLS || fault.kind == .closed)
       return [.init("\(check) \(relay)")] + (lacksCredentials ? [credentials] : [])
     case .leaderless:
       return [
-        .init(
+        .start(
           "Start the members that are down. If all are running, check the network between them."
         ),
         .init(
@@ -179,10 +185,10 @@ package struct Assessment: Sendable {
           "martletutl recover --data-dir DIRECTORY"
         ),
       ]
-    case .withheld(ClusterSurvey.lockedStandbyReason): return Self.lockedStandbySteps
-    case .withheld(ClusterSurvey.repairingReason):
+    case .lockedStandby: return Self.lockedStandbySteps
+    case .repairing:
       return [
-        .init("Start an intact member, from which it then repairs itself."),
+        .start("Start an intact member, from which it then repairs itself."),
         .init(
           "If every member reports damage, remove the cause. Then stop each member, run `martletutl set-aside restore` with its --data-dir, and start it."
         ),
@@ -200,15 +206,16 @@ package struct Assessment: Sendable {
         let step =
           "If its member was removed, delete it from --endpoints or the configuration file."
         var problem: Problem = Self.problem(with: result, .note, isMember ? [] : [.init(step)])
-        problem.cause = cluster.shown(problem.cause)
+        problem.cause = result.failure(isManaged: cluster.isManaged) ?? ""
         return problem
       }
       if view.standby != nil, cluster.standby == nil {
         let step = "It rejects writes. Remove it from --endpoints, and ask it separately."
-        return Problem(.note, "\(result.endpoint) is a standby", [.init(step)])
+        return Problem(.endpointStandby, .note, "\(result.endpoint) is a standby", [.init(step)])
       }
       guard view.clusterID != cluster.clusterID else { return nil }
       return Problem(
+        .endpointOtherCluster,
         .warning,
         "\(result.endpoint) belongs to another cluster",
         cause: "its cluster ID is \(String(view.clusterID, radix: 16))",
@@ -222,10 +229,17 @@ package struct Assessment: Sendable {
       return []
     }
     let expiry = Wording.expiry(certificate.expires, now: now)
-    return [Problem(.warning, "this client's certificate \(expiry)", [renewal(of: certificate)])]
+    return [
+      Problem(
+        .clientCertificateExpiring,
+        .warning,
+        "this client's certificate \(expiry)",
+        [renewal(of: certificate)]
+      )
+    ]
   }
 
-  private func renewal(of certificate: ClientCertificate) -> Problem.Step {
+  private func renewal(of certificate: ClientCertificate) -> Remedy {
     guard !certificate.file.isEmpty else {
       let text = "Write a new configuration file on a member's machine, and copy it here:"
       return .init(text, Self.adminConfigCommand)

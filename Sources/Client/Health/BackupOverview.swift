@@ -13,6 +13,6 @@ package struct BackupOverview: Sendable {
     standby = view.standby
     var narrowed = view
     narrowed.settings.removeAll { !$0.name.hasPrefix("backup-") }
-    problems = view.standbyProblems + narrowed.settingProblems + view.backupProblems
+    problems = view.deployed(view.standbyProblems + narrowed.settingProblems + view.backupProblems)
   }
 }

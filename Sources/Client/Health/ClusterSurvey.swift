@@ -12,8 +12,6 @@ package struct ClusterSurvey: Sendable {
 
   /// The further connections to an endpoint that may be a gateway.
   private static let reconnectionsMax = 4
-  static let repairingReason = "the member is repairing damaged files"
-  static let lockedStandbyReason = "it is a standby, and its primary has enabled authentication"
   private static let metricsTimeout = Duration.seconds(3)
 
   /// Uses the endpoints and settings of `client`. `timeout` applies to each call. Call `close` at the end.
@@ -25,6 +23,17 @@ package struct ClusterSurvey: Sendable {
 
   package func close() async {
     for (_, connection) in connections { await connection.client.close() }
+  }
+
+  /// One assessment, on connections of its own.
+  package static func assess(
+    _ client: Client,
+    timeout: Duration
+  ) async throws(ClientError) -> Assessment {
+    let survey = try ClusterSurvey(as: client, timeout: timeout)
+    let assessment: Assessment = await survey.assess()
+    await survey.close()
+    return assessment
   }
 
   /// Examines all endpoints concurrently.
@@ -72,7 +81,7 @@ package struct ClusterSurvey: Sendable {
       try await connection.client.connect(to: endpoint, within: connection.timeout)
     } catch {
       let isSilent = error.code == .deadlineExceeded
-      return .unreachable(isSilent ? "no response" : Wording.connectionFailure(error.message))
+      return .unreachable(isSilent ? .silent : error.fault ?? .init(.other, error.message))
     }
     do throws(ClientError) {
       let request = Martletpb.ClusterReportRequest()
@@ -137,7 +146,7 @@ package struct ClusterSurvey: Sendable {
     _ connection: Connection
   ) async -> EndpointResult.Outcome {
     let metrics = await metrics(of: endpoint, connection)
-    if metrics?.isRepairing == true { return .withheld(repairingReason) }
+    if metrics?.isRepairing == true { return .repairing }
     let reason =
       switch error.code {
       case .userNameEmpty: "authentication is enabled: use --user, or --cert and --key"
@@ -146,7 +155,7 @@ package struct ClusterSurvey: Sendable {
       }
     // A standby never has a leader.
     if metrics?.isStandby == true {
-      return .withheld(error.code == .userNameEmpty ? lockedStandbyReason : reason)
+      return error.code == .userNameEmpty ? .lockedStandby : .withheld(reason)
     }
     guard metrics?.hasLeader == false else { return .withheld(reason) }
     let isLogin = connection.client.hasPassword && error.mayBeLackOfQuorum

@@ -62,9 +62,9 @@ extension ClusterView {
   /// With etcd's flags, disabled authentication is the default.
   private var authenticationProblems: [Problem] {
     guard isManaged, isAuthDisabled, !hasOldAccess else { return [] }
-    let step = Problem.Step("Enable it as an administrator:", "martletctl auth enable")
+    let step = Remedy("Enable it as an administrator:", "martletctl auth enable")
     let summary = "authentication is disabled, so every user can read and change all keys"
-    return [Problem(.warning, summary, [step])]
+    return [Problem(.authenticationDisabled, .warning, summary, [step])]
   }
 
   private var missingSafeguardProblems: [Problem] {
@@ -84,7 +84,7 @@ extension ClusterView {
         let flags = ([safeguard.flag] + safeguard.companions)
           .filter { member.flag($0) == nil }.compactMap { model.flag($0) }
         named.formUnion(flags.map(\.name))
-        var steps: [Problem.Step] = []
+        var steps: [Remedy] = []
         if !safeguard.preparation.isEmpty {
           let source = Wording.printable(flags[0].value)
           steps.append(.init("\(safeguard.preparation) \(model.label), where it is \(source)."))
@@ -92,7 +92,7 @@ extension ClusterView {
         let wanted = flags.map { $0.moved(from: model, to: member) }
         steps += settingSteps(for: member, wanted) ?? restartSteps(member, with: wanted)
         let summary = "\(safeguard.effect) at \(member.label), which lacks --\(safeguard.flag)"
-        return Problem(.warning, summary, steps)
+        return Problem(.safeguardMissing, .warning, summary, steps)
       }
     }
   }
@@ -110,7 +110,7 @@ extension ClusterView {
           "Copy \(source) from the machine of \(newest.member.label) to \(target) on the machine of \(member.label). No restart is needed."
         let summary =
           "the revocation list in --\(name) of \(member.label) differs from the newest one"
-        return Problem(.warning, summary, [.init(step)])
+        return Problem(.revocationListsDiffer, .warning, summary, [.init(step)])
       }
     }
   }
@@ -125,12 +125,12 @@ extension ClusterView {
       value: all.sorted().joined(separator: ",")
     )
     // The prefixes are withheld from users without the root role.
-    let steps: [Problem.Step] =
+    let steps: [Remedy] =
       all.isEmpty
       ? [.init("Run martletctl status as an administrator to see the remedy.")]
       : auditing.filter { Set($0.flag("audit-reads")?.items ?? []) != all }
         .flatMap { restartSteps($0, with: [union]) }
-    return [Problem(.warning, "the members audit different reads", steps)]
+    return [Problem(.auditReadsDiffer, .warning, "the members audit different reads", steps)]
   }
 
   private var retentionProblems: [Problem] {
@@ -140,28 +140,36 @@ extension ClusterView {
       return []
     }
     let cause = zip(uploading, flags).map { "\($0.label): \($1?.value ?? "the default")" }
-    let step = Problem.Step(
+    let step = Remedy.restart(
       "Restart them with the same --backup-retention, or without it and use the setting of that name. Otherwise the shortest one applies whenever its member leads."
     )
     let summary = "the members keep the backup for different periods"
-    return [Problem(.warning, summary, cause: cause.joined(separator: ", "), [step])]
+    return [
+      Problem(
+        .backupRetentionsDiffer,
+        .warning,
+        summary,
+        cause: cause.joined(separator: ", "),
+        [step]
+      )
+    ]
   }
 
   private func fileProblems(of member: MemberHealth) -> [Problem] {
     var problems: [Problem] = []
     if let failure = member.report?.safeguards?.reloadFailure, !failure.isEmpty {
-      let step = Problem.Step(
+      let step = Remedy(
         "Correct the file. Until then, no change of the port's revocation list or authorities takes effect."
       )
       let summary = "\(member.label) cannot reload its TLS files"
-      problems.append(Problem(.warning, summary, cause: failure, [step]))
+      problems.append(Problem(.tlsReloadFailed, .warning, summary, cause: failure, [step]))
     }
     if let failure = member.report?.auditRotationFailure, !failure.isEmpty {
-      let step = Problem.Step(
+      let step = Remedy(
         "Let the member create and rename files in the directory of --audit-log, with the group of that file. Or set audit-log-max-size to 0, as a setting or as its flag, and use logrotate."
       )
       let summary = "\(member.label) cannot rotate its audit log"
-      problems.append(Problem(.warning, summary, cause: failure, [step]))
+      problems.append(Problem(.auditRotationFailing, .warning, summary, cause: failure, [step]))
     }
     return problems
   }
@@ -170,7 +178,7 @@ extension ClusterView {
   private func settingSteps(
     for member: MemberHealth,
     _ flags: [Martletpb.SafeguardFlag]
-  ) -> [Problem.Step]? {
+  ) -> [Remedy]? {
     guard hasSettings, let file = flags.first, file.name == "audit-log",
       member.allowsSetting(path: file.value), flags.allSatisfy({ member.follows($0.name) })
     else { return nil }
@@ -180,19 +188,14 @@ extension ClusterView {
   private func restartSteps(
     _ member: MemberHealth,
     with flags: [Martletpb.SafeguardFlag]
-  ) -> [Problem.Step] {
+  ) -> [Remedy] {
     let arguments = flags.map(\.argument).joined(separator: " ")
-    guard isManaged else { return [.init("Restart \(member.label) with \(arguments).")] }
-    let settings = Wording.argument(
-      "\(member.report?.dataDirectory ?? "")/settings",
-      or: "SETTINGS"
-    )
     return [
-      .init(
-        "On the machine of \(member.label), add this to its saved flags:",
-        "printf '%s\\n' \(arguments) >> \(settings)"
-      ),
-      .init("Restart \(member.label)."),
+      .addFlags(
+        arguments: arguments,
+        member: member.label,
+        dataDirectory: member.report?.dataDirectory ?? ""
+      )
     ]
   }
 }

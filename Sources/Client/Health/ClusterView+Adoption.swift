@@ -11,25 +11,25 @@ extension ClusterView {
     if let next = waiting.first(where: { $0.report != nil }) {
       let count: Int = members.count - waiting.count
       let usesTLS: Bool = next.clientURLs.contains { $0.hasPrefix("https://") }
-      let steps: [Problem.Step] = [
+      let steps: [Remedy] = [
         .init("Print a token, as an administrator:", "martletctl member invite"),
         .init(
           "Run this on the machine of \(next.label)\(usesTLS ? ", with a free port" : ""):",
           "martlet adopt TOKEN \(next.directoryFlag)\(usesTLS ? " --client-port PORT" : "")"
         ),
-        .init("Restart \(next.label) with its usual command."),
+        .restart("Restart \(next.label) with its usual command."),
       ]
       let summary = "\(count) of \(members.count) members are adopted, and the old access is open"
-      return [Problem(.note, summary, steps)]
+      return [Problem(.adoptionIncomplete, .note, summary, steps)]
     }
     let open: [MemberHealth] = members.filter(\.keepsOldAccess)
     let summary = "the old access is still open at \(Wording.list(open.map(\.label)))"
     guard waiting.isEmpty else {
       let step =
         "Start \(Wording.list(waiting.map(\.label))) before the adoption continues. Remove a member that is lost, and add its successor afterwards."
-      return [Problem(.note, summary, [.init(step)])]
+      return [Problem(.adoptionIncomplete, .note, summary, [.start(step)])]
     }
-    var steps: [Problem.Step] = []
+    var steps: [Remedy] = []
     if open.count == members.count {
       steps.append(
         .init(
@@ -50,9 +50,9 @@ extension ClusterView {
         "To end the old access, run this on the machine of \(open[0].label):",
         "martlet adopt --finish \(open[0].directoryFlag)"
       ),
-      .init("Restart \(open[0].label)."),
+      .restart("Restart \(open[0].label)."),
     ]
-    return [Problem(.note, summary, steps)]
+    return [Problem(.adoptionIncomplete, .note, summary, steps)]
   }
 }
 

@@ -1,4 +1,6 @@
+import MartletBase
 import MartletProto
+import MartletThreads
 
 // Problems of the quorum and of single members.
 extension ClusterView {
@@ -30,7 +32,7 @@ extension ClusterView {
       return own
         + brokenLinks.map { from, to in
           let summary = "\(name(of: from)) cannot reach \(to.label)"
-          return Problem(.warning, summary, cause: to.failure, [networkStep(to)])
+          return Problem(.peerLinkBroken, .warning, summary, cause: to.failure, [networkStep(to)])
         }
     }
     // Membership changes need a quorum, so only the causes that can be fixed in place are listed.
@@ -41,6 +43,7 @@ extension ClusterView {
   /// Alarms, settings and members come from the observer's own tables, which only a linearizable read proves current.
   private var outdatedObserverProblem: Problem {
     Problem(
+      .reportOutdated,
       .warning,
       "\(name(of: observerID)) did not complete a linearizable read, so this report may be outdated",
       [.init("Check the status again. If this persists, check the member's disk and network.")]
@@ -54,6 +57,7 @@ extension ClusterView {
     guard working < quorumSize else {
       let hasAll = !voters.contains { $0.state == .unknown }
       return Problem(
+        .noLeader,
         .critical,
         hasAll
           ? "\(working) of \(Wording.count(voters.count, "member")) respond, but they have no working leader"
@@ -76,6 +80,7 @@ extension ClusterView {
     let need = "writes need \(quorumSize) of \(Wording.count(voters.count, "member"))"
     let causes = missing.filter { !$0.failure.isEmpty }.map { "\($0.label): \($0.failure)" }
     return Problem(
+      .quorumLost,
       .critical,
       "\(subject); \(need)",
       cause: causes.joined(separator: "; "),
@@ -83,12 +88,12 @@ extension ClusterView {
     )
   }
 
-  private func quorumSteps(_ missing: [MemberHealth], _ endpoints: [String]) -> [Problem.Step] {
-    var steps: [Problem.Step] = []
+  private func quorumSteps(_ missing: [MemberHealth], _ endpoints: [String]) -> [Remedy] {
+    var steps: [Remedy] = []
     let stopped = missing.filter { $0.state != .cutOff }
     if !stopped.isEmpty {
       let names = Wording.list(stopped.map(\.label))
-      steps.append(.init("Start \(names). The cluster then recovers by itself and loses nothing."))
+      steps.append(.start("Start \(names). The cluster then recovers by itself and loses nothing."))
     }
     if !missing.isEmpty {
       let urls = Wording.printable(missing.flatMap(\.peerURLs).joined(separator: ", "))
@@ -116,7 +121,7 @@ extension ClusterView {
   }
 
   /// Continues from the intact member that has applied the most entries.
-  private func recoveryStep(condition: String) -> Problem.Step? {
+  private func recoveryStep(condition: String) -> Remedy? {
     func rank(_ member: MemberHealth) -> (UInt64, Int) {
       (member.report?.appliedIndex ?? 0, member.role == .voter ? 1 : 0)
     }
@@ -130,13 +135,28 @@ extension ClusterView {
     guard let report = survivor.report, !report.dataDirectory.isEmpty else {
       return .init("\(start)start \(survivor.label) once with --force-new-cluster. \(loss).")
     }
-    return .init(
+    return .recover(
       "\(start)run this on the machine of \(survivor.label), the most advanced survivor. \(loss):",
-      report.recoverCommand
+      command: report.recoverCommand
     )
   }
 
   // MARK: Members
+
+  /// One for each member whose new connections fail.
+  var handshakeProblems: [Problem] {
+    members.compactMap { member in
+      guard let failures = member.report?.handshakeFailures, let first = failures.first else {
+        return nil
+      }
+      let names: String = Wording.list(failures.map { name(of: $0.memberID) }.sorted())
+      let remedy = Remedy(
+        "Restart no member yet. Check that the peer certificates of both sides allow serverAuth and clientAuth, have the right names, and come from an authority that the other side trusts. Corrected files take effect by themselves."
+      )
+      let summary = "\(member.label) cannot open new TLS connections to \(names)"
+      return Problem(.peerHandshakeFailing, .warning, summary, cause: first.failure, [remedy])
+    }
+  }
 
   private func problem(with member: MemberHealth) -> Problem? {
     let subject = member.role == .voter ? member.label : "\(member.role.rawValue) \(member.label)"
@@ -144,16 +164,30 @@ extension ClusterView {
     case .unknown:
       return nil
     case .notStarted:
-      let remove = "martletctl member remove \(argument(for: member))"
-      let step = Problem.Step("Start it. If it is not going to join, remove it:", remove)
-      return Problem(.warning, "\(subject) was added but has not started", [step])
+      let step = Remedy.remove(
+        member: argument(for: member),
+        condition: "Start it. If it is not going to join,"
+      )
+      return Problem(
+        .memberNotStarted,
+        .warning,
+        "\(subject) was added but has not started",
+        [step]
+      )
     case .down:
       if member.awaitsRepair { return repairProblem(subject) }
+      let code: ProblemCode = member.fault?.kind.isOfTLS == true ? .peerTLSFailed : .memberDown
       let time = member.downTime.map { "has been down for \($0)" } ?? "is down"
-      return Problem(.warning, "\(subject) \(time)", cause: member.failure, steps(forDown: member))
+      return Problem(
+        code,
+        .warning,
+        "\(subject) \(time)",
+        cause: member.failure,
+        steps(forDown: member)
+      )
     case .cutOff:
       let summary = "\(subject) is running but cut off from the others"
-      return Problem(.warning, summary, cause: member.failure, [networkStep(member)])
+      return Problem(.memberCutOff, .warning, summary, cause: member.failure, [networkStep(member)])
     case .up:
       return problem(withRunning: member, subject)
     }
@@ -164,77 +198,100 @@ extension ClusterView {
     guard member.report?.divergence == nil else { return nil }
     if member.report?.isRepairing == true { return repairProblem(subject) }
     if let failure = member.report?.diskFailure, !failure.isEmpty {
-      var steps: [Problem.Step] = [
+      var steps: [Remedy] = [
         .init("Free space on its disk, or repair the disk; it then recovers by itself.")
       ]
       if voters.count > 1, hasQuorum {
         steps.append(replacement(of: member, "If the disk is lost, stop the member; then"))
       }
-      return Problem(.warning, "\(subject) cannot write to its disk", cause: failure, steps)
+      return Problem(
+        .diskFailing,
+        .warning,
+        "\(subject) cannot write to its disk",
+        cause: failure,
+        steps
+      )
     }
     if !member.failure.isEmpty {
       let summary = "\(name(of: observerID)) cannot connect to the peer port of \(subject)"
-      return Problem(.warning, summary, cause: member.failure, [networkStep(member)])
+      return Problem(
+        .peerLinkBroken,
+        .warning,
+        summary,
+        cause: member.failure,
+        [networkStep(member)]
+      )
     }
     guard let report = member.report else { return nil }
     let newest = members.compactMap(\.report?.appliedIndex).max() ?? 0
     if newest - report.appliedIndex > Self.lagEntriesMax {
-      let step = Problem.Step(
+      let step = Remedy(
         "It catches up by itself. If it does not, check its disk and network."
       )
       let summary = "\(subject) is \(newest - report.appliedIndex) entries behind"
-      return Problem(.warning, summary, [step])
+      return Problem(.memberBehind, .warning, summary, [step])
     }
     guard report.leaderID == 0 else { return nil }
-    return Problem(.warning, "\(subject) does not hear from the leader", [networkStep(member)])
+    return Problem(
+      .memberLeaderless,
+      .warning,
+      "\(subject) does not hear from the leader",
+      [networkStep(member)]
+    )
   }
 
   private func repairProblem(_ subject: String) -> Problem {
     let condition = hasQuorum ? "" : " once there is a leader"
     let step = "It recovers by itself\(condition). Check its disk, which may be failing."
-    return Problem(.warning, "\(subject) is repairing damaged files", [.init(step)])
+    return Problem(
+      .memberRepairing,
+      .warning,
+      "\(subject) is repairing damaged files",
+      [.init(step)]
+    )
   }
 
-  private func steps(forDown member: MemberHealth) -> [Problem.Step] {
-    let cause = member.failure.lowercased()
-    if isManaged, cause.contains("unknown authority") {
+  private func steps(forDown member: MemberHealth) -> [Remedy] {
+    let kind: ConnectionFault.Kind = member.fault?.kind ?? .other
+    if isManaged, kind == .unknownAuthority {
       let condition =
         "A member of another cluster responds at its address, as after a second `martlet init`. Stop that process; then"
       return [replacement(of: member, condition)]
     }
-    if cause.contains("certificate") || cause.contains("tls") {
+    if kind.isOfTLS {
       let pair = "\(member.label) and \(name(of: observerID))"
       return [
         .init("It is running, but TLS fails. Check the peer certificates and clocks of \(pair).")
       ]
     }
     let urls = Wording.printable(member.peerURLs.joined(separator: ", "))
-    let isSilent: Bool = cause == "no response"
-    let first = isSilent ? "Restart it if it hangs" : "Start it"
-    return (isSilent ? transferSteps : []) + [
-      .init(
-        "\(first). If it is running, check the network from \(name(of: observerID)) to \(urls)."
-      ),
-      replacement(of: member, "If its machine or its disk is lost,"),
-    ]
+    let check = "If it is running, check the network from \(name(of: observerID)) to \(urls)."
+    let first: [Remedy] =
+      kind == .silent
+      ? transferSteps + [.restart("Restart it if it hangs. \(check)")]
+      : [.start("Start it. \(check)")]
+    return first + [replacement(of: member, "If its machine or its disk is lost,")]
   }
 
   /// A snapshot can delay everything else on a slow link, and a restart of its receiver would discard it.
-  private var transferSteps: [Problem.Step] {
-    members.filter { $0.report?.operations.contains { $0.kind == "snapshot for a member" } == true }
-      .map {
-        .init(
-          "\($0.label) is sending a snapshot, which may be for it. Wait while that makes progress."
-        )
-      }
+  private var transferSteps: [Remedy] {
+    members.filter {
+      $0.report?.operations.contains { Activity.Kind(rawValue: $0.kind) == .memberSnapshot } == true
+    }
+    .map {
+      .init(
+        "\($0.label) is sending a snapshot, which may be for it. Wait while that makes progress."
+      )
+    }
   }
 
-  private func replacement(of member: MemberHealth, _ condition: String) -> Problem.Step {
-    let verb = member.role == .learner ? "remove" : "replace"
-    return .init("\(condition) \(verb) it:", "martletctl member \(verb) \(argument(for: member))")
+  private func replacement(of member: MemberHealth, _ condition: String) -> Remedy {
+    let name: String = argument(for: member)
+    return member.role == .learner
+      ? .remove(member: name, condition: condition) : .replace(member: name, condition: condition)
   }
 
-  private func networkStep(_ member: MemberHealth) -> Problem.Step {
+  private func networkStep(_ member: MemberHealth) -> Remedy {
     let urls = Wording.printable(member.peerURLs.joined(separator: ", "))
     return .init("Check the network to \(urls), and the peer certificates.")
   }

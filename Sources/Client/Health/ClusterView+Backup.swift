@@ -1,5 +1,6 @@
 import MartletBase
 import MartletProto
+import MartletRPC
 
 // The state and the problems of the continuous backup, and of a standby.
 extension ClusterView {
@@ -61,12 +62,17 @@ extension ClusterView {
     }
     if hasSettings, isSettable {
       return [
-        Problem(.warning, summary, [settingStep("Set it for all members:", "backup-url", url)])
+        Problem(
+          .backupNotConfigured,
+          .warning,
+          summary,
+          [settingStep("Set it for all members:", "backup-url", url)]
+        )
       ]
     }
     let step =
       "Restart \(names) with --backup-url \(Wording.argument(url, or: "URL")), and with the same key."
-    return [Problem(.warning, summary, [.init(step)])]
+    return [Problem(.backupNotConfigured, .warning, summary, [.restart(step)])]
   }
 
   /// One problem for each cause.
@@ -75,10 +81,18 @@ extension ClusterView {
     if featureLevel < Self.backupFeatureLevel,
       let first = failing.first(where: { $0.member.id == leaderID }) ?? failing.first
     {
-      let step = Problem.Step(
+      let step = Remedy.start(
         "Start or upgrade these members, and remove --max-feature-level. The backup then begins by itself."
       )
-      return [Problem(.warning, "the backup has not begun", cause: first.report.failure, [step])]
+      return [
+        Problem(
+          .backupNotBegun,
+          .warning,
+          "the backup has not begun",
+          cause: first.report.failure,
+          [step]
+        )
+      ]
     }
     var seen: Set<String> = []
     return failing.map(\.report.failure).filter { seen.insert($0).inserted }.map { failure in
@@ -87,6 +101,7 @@ extension ClusterView {
       let leader = affected.first { $0.member.id == uploader?.member.id }?.report
       let lag = leader.flatMap { $0.lagMilliseconds >= 2000 ? " and is \($0.lagText) behind" : nil }
       return Problem(
+        .backupFailing,
         .warning,
         leader == nil ? "\(names) cannot use the backup's target" : "the backup fails\(lag ?? "")",
         cause: failure,
@@ -95,8 +110,7 @@ extension ClusterView {
     }
   }
 
-  private static func remedy(for report: Martletpb.BackupReport, at names: String) -> [Problem.Step]
-  {
+  private static func remedy(for report: Martletpb.BackupReport, at names: String) -> [Remedy] {
     if report.isDisplaced {
       return [
         .init("Wait a minute. The backup continues unless the original member still writes it."),
@@ -127,7 +141,7 @@ extension ClusterView {
         report.latest.map { "the backup ends at \($0.text) until a new base snapshot is uploaded" }
         ?? "the backup has no base snapshot yet"
       let step = "\(member.label) is uploading one. If this persists or recurs, check its log."
-      return [Problem(.warning, summary, [.init(step)])]
+      return [Problem(.backupNeedsBase, .warning, summary, [.init(step)])]
     }
     let interval = min(max(report.uploadIntervalMilliseconds, 0), Self.intervalMillisecondsMax)
     guard report.lagMilliseconds >= Self.backupLagMillisecondsMax + interval else {
@@ -136,12 +150,14 @@ extension ClusterView {
       else { return [] }
       let step: String =
         "\(member.label) has yet to read the target. If this persists, check the target and the network."
-      return [Problem(.warning, "the backup has no known restore point", [.init(step)])]
+      return [
+        Problem(.backupBehind, .warning, "the backup has no known restore point", [.init(step)])
+      ]
     }
-    let step = Problem.Step(
+    let step = Remedy(
       "Check the speed of the target, and of the network from \(member.label). If the changes exceed --backup-buffer-bytes, the backup gets a gap and a new base snapshot."
     )
-    return [Problem(.warning, "the backup is \(report.lagText) behind", [step])]
+    return [Problem(.backupBehind, .warning, "the backup is \(report.lagText) behind", [step])]
   }
 
   private var mismatchProblems: [Problem] {
@@ -149,21 +165,33 @@ extension ClusterView {
     var problems: [Problem] = []
     if Set(voting.map(\.report.targetURL)).count > 1, setting("backup-url") == nil {
       let urls = voting.map { "\($0.member.label): \($0.report.targetURL)" }.joined(separator: ", ")
-      let step = Problem.Step(
+      let step = Remedy.restart(
         "Restart them with the same --backup-url, or without it and use the setting of that name. Otherwise the latest backup moves with the leader."
       )
       problems.append(
-        Problem(.warning, "the members have different backup URLs", cause: urls, [step])
+        Problem(
+          .backupURLsDiffer,
+          .warning,
+          "the members have different backup URLs",
+          cause: urls,
+          [step]
+        )
       )
     }
     if Set(voting.map(\.report.keyFingerprint)).count > 1 {
       let keys = voting.map { "\($0.member.label): \($0.report.keyText ?? "none")" }
-      let step = Problem.Step(
+      let step = Remedy.restart(
         "Put the same key into their key files, or restart them with the same --backup-key-file. Otherwise each new leader uploads a base snapshot, and a restore needs its key."
       )
       let cause = keys.joined(separator: ", ")
       problems.append(
-        Problem(.warning, "the members have different backup keys", cause: cause, [step])
+        Problem(
+          .backupKeysDiffer,
+          .warning,
+          "the members have different backup keys",
+          cause: cause,
+          [step]
+        )
       )
     }
     return problems
@@ -185,29 +213,43 @@ extension ClusterView {
   var standbyProblems: [Problem] {
     guard let standby else { return [] }
     var problems: [Problem] = []
-    let check = Problem.Step(
+    let check = Remedy(
       "Check the target, the credentials and the key, and the standby's log. It serves its last state meanwhile."
     )
     let interval = min(max(standby.pollIntervalMilliseconds, 0), Self.intervalMillisecondsMax)
     if !standby.failure.isEmpty {
       let summary = "the standby cannot follow the backup"
-      let restart = Problem.Step(
+      let restart = Remedy.restart(
         "If the backup needs another key or release, restart the standby with that --backup-key-file, or upgrade it."
       )
-      let steps: [Problem.Step] = standby.failure == standby.warning ? [] : [check, restart]
-      problems.append(Problem(.warning, summary, cause: standby.failure, steps + standby.remedy))
+      let steps: [Remedy] = standby.cannotRead ? [check, restart] : []
+      problems.append(
+        Problem(
+          .standbyNotFollowing,
+          .warning,
+          summary,
+          cause: standby.failure,
+          steps + standby.remedy
+        )
+      )
     } else if standby.listedMillisecondsAgo >= Self.listingAgeMillisecondsMax + interval {
       let age = Wording.duration(seconds: standby.listedMillisecondsAgo.magnitude / 1000)
       let summary = "the standby has not listed the backup for \(age)"
-      problems.append(Problem(.warning, summary, [check]))
+      problems.append(Problem(.standbyNotFollowing, .warning, summary, [check]))
     }
     if standby.failure.isEmpty {
       problems += Self.roleProblems(of: "the standby", cause: standby.renewalFailure)
     }
     if let failure = observer?.report?.diskFailure, !failure.isEmpty {
-      let step = Problem.Step("Free space on its disk, or repair the disk.")
+      let step = Remedy("Free space on its disk, or repair the disk.")
       problems.append(
-        Problem(.warning, "the standby cannot write to its disk", cause: failure, [step])
+        Problem(
+          .diskFailing,
+          .warning,
+          "the standby cannot write to its disk",
+          cause: failure,
+          [step]
+        )
       )
     }
     return problems
@@ -216,7 +258,7 @@ extension ClusterView {
 
 extension Martletpb.StandbyReport {
   /// How the standby gets back to its primary's backup.
-  fileprivate var remedy: [Problem.Step] {
+  fileprivate var remedy: [Remedy] {
     let url = "--standby-of set to the backup URL that `martletctl status` prints at the primary"
     if needsReload {
       return [
@@ -229,7 +271,7 @@ extension Martletpb.StandbyReport {
       .init(
         "Make sure that the primary runs, and has a working backup. If it is lost, promote the standby."
       ),
-      .init(
+      .restart(
         "If the backup has moved, restart the standby with \(url). Another history needs an empty data directory."
       ),
     ]
@@ -237,7 +279,7 @@ extension Martletpb.StandbyReport {
 }
 
 extension Assessment {
-  static let lockedStandbySteps: [Problem.Step] = [
+  static let lockedStandbySteps: [Remedy] = [
     .init("Use --user, or --cert and --key. A promotion needs the role root."),
     .init(
       "If no such user has a password, as after `martlet adopt`, run `martletctl user add NAME` and `martletctl user grant-role NAME root` at the primary."

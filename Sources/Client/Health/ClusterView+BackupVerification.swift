@@ -9,68 +9,81 @@ extension ClusterView {
   var verificationProblems: [Problem] {
     guard let (member, report) = uploader else { return [] }
     guard let verification = report.verification else {
-      let step = Problem.Step("Upgrade \(member.label) to 0.4.0 or later.")
-      return [Problem(.note, "the leader's release does not verify the backup", [step])]
+      let step = Remedy("Upgrade \(member.label) to 0.4.0 or later.")
+      return [
+        Problem(
+          .backupVerificationOff,
+          .note,
+          "the leader's release does not verify the backup",
+          [step]
+        )
+      ]
     }
-    let wait = Problem.Step(
+    let wait = Remedy(
       "Wait until \(member.label) has read the backup back. If this persists, check its log."
     )
     if verification.failures > 0 {
-      let steps: [Problem.Step] = [
+      let steps: [Remedy] = [
         .init("Wait until \(member.label) has uploaded and verified a new base snapshot."),
         .init(
           "Find out what has changed the target's objects. `martletutl backup verify` lists the damaged ones."
         ),
       ]
       let summary = "the verification of the backup has failed"
-      return [Problem(.warning, summary, cause: verification.doubt, steps)]
+      return [Problem(.backupDamaged, .warning, summary, cause: verification.doubt, steps)]
     }
     // These conditions are reported as separate problems, and must be resolved first.
     guard report.failure.isEmpty, !report.needsBase else { return [] }
     if !verification.doubt.isEmpty {
       let summary = "the backup's new base snapshot has not been verified yet"
-      return [Problem(.warning, summary, cause: verification.doubt, [wait])]
+      return [Problem(.backupUnverified, .warning, summary, cause: verification.doubt, [wait])]
     }
     guard verification.intervalMilliseconds > 0 else {
-      let restart = Problem.Step(
+      let restart = Remedy.restart(
         "Restart \(member.label) with --backup-verify-interval=1d. For a managed member, pass it to martlet init or join."
       )
       let name = "backup-verify-interval"
       let step = member.follows(name) ? settingStep("Verify it daily:", name, "1d") : restart
-      return [Problem(.note, "the backup is neither verified nor pruned", [step])]
+      return [
+        Problem(.backupVerificationOff, .note, "the backup is neither verified nor pruned", [step])
+      ]
     }
     guard let last = verification.last else {
-      return [Problem(.warning, "the backup has not been verified yet", [wait])]
+      return [Problem(.backupUnverified, .warning, "the backup has not been verified yet", [wait])]
     }
     let ageMax = 2 * Int128(verification.intervalMilliseconds) + Self.verificationGraceMilliseconds
     if Int128(verification.ageMilliseconds) > ageMax {
       let summary = "the backup has not been verified for \(verification.ageText)"
-      return [Problem(.warning, summary, [wait])]
+      return [Problem(.backupUnverified, .warning, summary, [wait])]
     }
     guard !last.limitation.isEmpty else { return [] }
-    let step = Problem.Step(
+    let step = Remedy(
       "Give \(member.label) the space or memory that it lacks, or run `martletutl backup verify` on another machine regularly."
     )
     let summary = "the backup was read back, but not rebuilt"
-    return [Problem(.note, summary, cause: last.limitation, [step])]
+    return [Problem(.backupNotRebuilt, .note, summary, cause: last.limitation, [step])]
   }
 
   var backupKeyProblems: [Problem] {
     backups.flatMap { member, report in
       var problems: [Problem] = []
       if report.lacksKey {
-        let step = Problem.Step(
+        let step = Remedy.restart(
           "Restart \(member.label) with the backup's key in --backup-key-file or --encryption-key-file. For a backup without encryption, give all members another --backup-url."
         )
         let summary = "the backup fails: \(member.label) has no key"
-        problems.append(Problem(.warning, summary, cause: report.failure, [step]))
+        problems.append(
+          Problem(.backupKeyMissing, .warning, summary, cause: report.failure, [step])
+        )
       }
       if !report.keyProblem.isEmpty {
-        let step = Problem.Step(
+        let step = Remedy.restart(
           "Put the current key into that file, or restart \(member.label) with the file that has it. Keep the earlier key."
         )
         let summary = "\(member.label) encrypts the backup with a key that may be outdated"
-        problems.append(Problem(.warning, summary, cause: report.keyProblem, [step]))
+        problems.append(
+          Problem(.backupKeyOutdated, .warning, summary, cause: report.keyProblem, [step])
+        )
       }
       return problems
     }

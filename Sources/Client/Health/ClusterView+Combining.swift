@@ -1,3 +1,4 @@
+import MartletBase
 import MartletProto
 
 extension ClusterView {
@@ -20,8 +21,8 @@ extension ClusterView {
       }
       if members[index].version.isEmpty { members[index].version = own.version }
       if view.isQuorumConfirmed {
-        if members[index].state == .down, members[index].failure.isEmpty {
-          members[index].failure = "no connection"
+        if [.down, .cutOff].contains(members[index].state), members[index].fault == nil {
+          members[index].fault = ConnectionFault(.other, "no connection")
         }
         members[index].state = .up
       } else if members[index].state == .down {

@@ -19,14 +19,13 @@ extension ClusterView {
   var excludedMemberProblems: [Problem] {
     guard standby == nil else { return [] }
     return members.filter { authorities?.excludedIDs.contains($0.id) == true }.map { member in
-      let replace = Problem.Step(
-        "If its machine may have been compromised, or it is a read replica, replace it:",
-        "martletctl member replace \(argument(for: member))"
-      )
-      let copy = Problem.Step(
+      let condition = "If its machine may have been compromised, or it is a read replica,"
+      let replace = Remedy.replace(member: argument(for: member), condition: condition)
+      let copy = Remedy.editFiles(
         "Otherwise stop it, copy the file tls/authorities from a voter's data directory into its own, and start it."
       )
       return Problem(
+        .rotationMissed,
         .warning,
         "\(member.label) has missed the rotation of the authorities",
         [replace, copy]
@@ -38,9 +37,9 @@ extension ClusterView {
     guard let failure = member.report?.credentialsFailure, !failure.isEmpty else { return nil }
     let generations = authorities?.state?.generations ?? []
     let voters = "Start the voters that are down. If no member has the keys any more, "
-    let step: Problem.Step
+    let step: Remedy
     if standby != nil {
-      step = .init(
+      step = .restart(
         "Set a recovery key on the primary if it has none, and restart the standby with that --recovery-key-file."
       )
     } else if generations.count > 1, authorities?.state?.active == generations.last?.number {
@@ -48,15 +47,22 @@ extension ClusterView {
     } else {
       step = .init(voters + "create new authorities:", "martletctl authority rotate")
     }
-    return Problem(.warning, "\(member.label) lacks credentials", cause: failure, [step])
+    return Problem(
+      .credentialsMissing,
+      .warning,
+      "\(member.label) lacks credentials",
+      cause: failure,
+      [step]
+    )
   }
 
   private func rotationProblems(_ report: Martletpb.AuthorityReport) -> [Problem] {
     guard let state = report.state, state.generations.count > 1 else { return [] }
     if state.isUrgent {
-      let step = Problem.Step("Complete it:", "martletctl authority retire --force")
+      let step = Remedy("Complete it:", "martletctl authority retire --force")
       return [
         Problem(
+          .oldAuthoritiesTrusted,
           .warning,
           "a rotation after a theft is not complete, so the old authorities are still trusted",
           [step]
@@ -65,11 +71,12 @@ extension ClusterView {
     }
     guard state.active == state.generations.last?.number else {
       let names = Wording.list(report.awaitedIDs.map(name(of:)).sorted())
-      let step = Problem.Step(
+      let step = Remedy(
         "It continues when every member is running and can write to its disk. Remove any that is lost."
       )
       return [
         Problem(
+          .rotationWaiting,
           .warning,
           "the rotation of the authorities waits for \(names.isEmpty ? "the leader" : names)",
           [step]
@@ -79,23 +86,31 @@ extension ClusterView {
     var seen: Set<String> = []
     let users = report.outdated.compactMap(\.certificate?.user).filter { seen.insert($0).inserted }
       .sorted()
-    let retire = Problem.Step("Then retire the old authorities:", "martletctl authority retire")
+    let retire = Remedy("Then retire the old authorities:", "martletctl authority retire")
     guard let first = users.first else {
       return [
         Problem(
+          .oldAuthoritiesTrusted,
           .note,
           "the old authorities are still trusted",
-          [.init("Retire them:", retire.command)]
+          [.init("Retire them:", "martletctl authority retire")]
         )
       ]
     }
     let others = users.count > Self.namedMax ? ["\(users.count - Self.namedMax) more"] : []
     let names = Wording.list(users.prefix(Self.namedMax).map(Wording.printable) + others)
-    let issue = Problem.Step(
+    let issue = Remedy(
       "Give each of them a new certificate with the new ca.pem; `martletctl authority status` has the details. For an administrator, add --output-config FILE:",
       "martletctl user certificate \(Wording.argument(first, or: "NAME")) --force"
     )
-    return [Problem(.note, "the old client authority is still used by \(names)", [issue, retire])]
+    return [
+      Problem(
+        .oldAuthoritiesTrusted,
+        .note,
+        "the old client authority is still used by \(names)",
+        [issue, retire]
+      )
+    ]
   }
 
   /// A short-lived certificate is always close to its expiry, so only the last quarter of its validity is a warning.
@@ -103,7 +118,7 @@ extension ClusterView {
     let isLate =
       4 * (Int128(record.expires) - Int128(now)) < Int128(record.expires) - Int128(record.issued)
     let serial = Wording.argument(String(record.serial.prefix(16)), or: "SERIAL")
-    let steps: [Problem.Step] = [
+    let steps: [Remedy] = [
       .init(
         "Issue a new one, and give it to the client:",
         "martletctl user certificate \(Wording.argument(record.user, or: "NAME")) --force"
@@ -112,17 +127,24 @@ extension ClusterView {
     ]
     let summary =
       "a certificate of the user \(Wording.printable(record.user)) \(Wording.expiry(record.expires, now: now))"
-    return Problem(isLate ? .warning : .note, summary, steps)
+    return Problem(.clientCertificateExpiring, isLate ? .warning : .note, summary, steps)
   }
 
   private func recoveryProblems(_ report: Martletpb.AuthorityReport) -> [Problem] {
     guard report.state?.recoveryKey == nil, members.contains(where: { $0.report?.backup != nil })
     else { return [] }
     // The file's name is new after a rotation, so that a discarded key is not used again.
-    let step = Problem.Step(
+    let step = Remedy(
       "Otherwise every client needs a new certificate after a restore. Set a recovery key, and keep its file:",
       "martletctl authority recovery-key recovery-\(report.state?.active ?? 1).key"
     )
-    return [Problem(.note, "the backup does not contain the certificate authorities", [step])]
+    return [
+      Problem(
+        .backupLacksAuthorities,
+        .note,
+        "the backup does not contain the certificate authorities",
+        [step]
+      )
+    ]
   }
 }

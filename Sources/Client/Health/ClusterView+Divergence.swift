@@ -7,18 +7,24 @@ extension ClusterView {
     members.compactMap { member in
       guard let report = member.report, let divergence = report.divergence else { return nil }
       let (own, leader) = (member.label, name(of: divergence.leaderID))
-      let steps: [Problem.Step] = [
-        .init(
+      let steps: [Remedy] = [
+        .resync(
           "Either keep the history of \(leader): stop \(own), run this on its machine, and start it. The writes that only \(own) has are then lost, but its files are kept:",
-          "martletutl resync \(report.directoryFlag)"
+          command: "martletutl resync \(report.directoryFlag)"
         ),
-        .init(
+        .recover(
           "Or keep the history of \(own), at revision \(divergence.revision): stop all members, run this on its machine, start it, and add the others as new members. The writes that only they have are then lost:",
-          "\(report.recoverCommand) --yes"
+          command: "\(report.recoverCommand) --yes"
         ),
       ]
       let summary = "\(own) and \(leader) have committed different histories"
-      return Problem(.critical, summary, cause: "\(own) reports: \(divergence.description)", steps)
+      return Problem(
+        .historiesDiverged,
+        .critical,
+        summary,
+        cause: "\(own) reports: \(divergence.description)",
+        steps
+      )
     }
   }
 
@@ -27,7 +33,7 @@ extension ClusterView {
       guard let report = member.report else { return [] }
       return report.keptFiles.map { files in
         let name = Wording.argument(files.name, or: "NAME")
-        let step = Problem.Step(
+        let step = Remedy(
           "They may hold writes that no member has. When you no longer need them, run this on the machine of \(member.label):",
           "martletutl set-aside delete \(name) \(report.directoryFlag)"
         )
@@ -35,7 +41,13 @@ extension ClusterView {
           "\(member.label) keeps set-aside files"
           + (files.exposesData ? " that are not encrypted" : "")
         let cause = "\(files.name): \(files.reason)"
-        return Problem(files.exposesData ? .warning : .note, summary, cause: cause, [step])
+        return Problem(
+          .filesSetAside,
+          files.exposesData ? .warning : .note,
+          summary,
+          cause: cause,
+          [step]
+        )
       }
     }
   }

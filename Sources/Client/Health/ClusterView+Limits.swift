@@ -44,22 +44,29 @@ extension ClusterView {
         && $0.used >= $0.max * Self.limitShareMax
     }
     .sorted { $0.used / $0.max > $1.used / $1.max }
-    let list = Problem.Step(
+    let list = Remedy(
       "Writes that would exceed it are rejected. See all limits:",
       "martletctl limit list"
     )
     var problems = tight.prefix(Self.namedLimitsMax).map { limit in
       let percent = Int(exactly: (limit.used * 100 / limit.max).rounded(.down)) ?? 100
       let (name, resource) = (Wording.printable(limit.name), limit.resource)
-      let steps: [Problem.Step] = [
+      let steps: [Remedy] = [
         list, .init("Delete keys with the prefix, or raise the limit:", limit.raiseCommand),
       ]
-      return Problem(.warning, "\(name) uses \(percent) % of its limit of \(resource)", steps)
+      return Problem(
+        .limitNearlyReached,
+        .warning,
+        "\(name) uses \(percent) % of its limit of \(resource)",
+        steps
+      )
     }
     if tight.count > problems.count {
       let further = Wording.count(tight.count - problems.count, "more limit")
       let verb = tight.count - problems.count == 1 ? "is" : "are"
-      problems.append(Problem(.warning, "\(further) \(verb) nearly reached", [list]))
+      problems.append(
+        Problem(.limitNearlyReached, .warning, "\(further) \(verb) nearly reached", [list])
+      )
     }
     return problems
   }
@@ -71,6 +78,7 @@ extension ClusterView {
       if !report.auditFailure.isEmpty {
         let step = "Free space for the file of --audit-log, or repair it. Logging then resumes."
         return Problem(
+          .auditFailing,
           .warning,
           "\(member.label) cannot write its audit log, and has lost \(lost)",
           cause: report.auditFailure,
@@ -79,7 +87,12 @@ extension ClusterView {
       }
       guard report.auditLostLines > 0 else { return nil }
       let summary = "the audit log of \(member.label) has lost \(lost) since the member started"
-      return Problem(.note, summary, [.init("Check the space and the speed of its disk.")])
+      return Problem(
+        .auditLinesLost,
+        .note,
+        summary,
+        [.init("Check the space and the speed of its disk.")]
+      )
     }
   }
 }

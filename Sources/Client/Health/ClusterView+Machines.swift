@@ -9,10 +9,11 @@ extension ClusterView {
 
   private func portProblem(of member: MemberHealth) -> Problem? {
     guard let url = member.report?.unservedClientURLs.first else { return nil }
-    let step = Problem.Step(
+    let step = Remedy.restart(
       "Restart the member with a port of its --listen-client-urls in --advertise-client-urls."
     )
     return Problem(
+      .clientURLUnserved,
       .warning,
       "\(member.label) advertises its peer port to clients, at \(Wording.printable(url))",
       [step]
@@ -28,15 +29,20 @@ extension ClusterView {
     guard let copy = copies.first, member.report != nil else { return nil }
     let host = Wording.printable(copy.host)
     let invite = isManaged ? "martletctl member invite" : "martletctl member add"
-    let step = Problem.Step(
+    let step = Remedy(
       "Stop the copy at \(host), and delete its data directory. To use that machine, add it as a new member with `\(invite)`."
     )
-    return Problem(.warning, "a copy of \(member.label) is running at \(host)", [step])
+    return Problem(
+      .copyRunning,
+      .warning,
+      "a copy of \(member.label) is running at \(host)",
+      [step]
+    )
   }
 
   private func moveProblem(of member: MemberHealth, to copy: Martletpb.MemberCopy) -> Problem {
     let list = Wording.argument(copy.peerURLs.joined(separator: ","), or: "URLS")
-    let accept: Problem.Step =
+    let accept: Remedy =
       hasQuorum
       ? .init(
         "If the member has moved there, accept the copy. That shuts out the original:",
@@ -47,18 +53,19 @@ extension ClusterView {
         "martletutl confirm-move --data-dir DIRECTORY"
       )
     let summary = "a copy of \(member.label) waits at \(Wording.printable(copy.host))"
-    return Problem(.warning, summary, [accept, .init("Otherwise stop the copy.")])
+    return Problem(.copyWaiting, .warning, summary, [accept, .init("Otherwise stop the copy.")])
   }
 
   private func addressProblem(of member: MemberHealth) -> Problem? {
     guard let urls = member.report?.advertisedPeerURLs, !urls.isEmpty else { return nil }
     let list = Wording.argument(urls.joined(separator: ","), or: "URLS")
-    let step = Problem.Step(
+    let step = Remedy(
       "Update the member list, or restart the member at its listed URL:",
       "martletctl member update \(argument(for: member)) --peer-urls \(list)"
     )
     let listed = Wording.printable(member.peerURLs.joined(separator: ", "))
     return Problem(
+      .peerURLOutdated,
       .warning,
       "\(member.label) is listed at \(listed), but runs at another URL",
       [step]

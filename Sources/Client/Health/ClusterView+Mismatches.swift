@@ -10,10 +10,20 @@ extension ClusterView {
     let undecided = ([leaders].compactMap { $0 } + reports).first { $0.groups.count > 1 }
     if let names = names(with: .corrupt) {
       let summary = "the CORRUPT alarm is raised for \(names)"
-      guard let undecided else { return [Problem(.critical, summary, alarmSteps)] }
-      return [Problem(.critical, summary, cause: describe(undecided), steps(for: undecided))]
+      guard let undecided else { return [Problem(.alarmCorrupt, .critical, summary, alarmSteps)] }
+      return [
+        Problem(
+          .alarmCorrupt,
+          .critical,
+          summary,
+          cause: describe(undecided),
+          steps(for: undecided)
+        )
+      ]
     }
-    if let undecided { return [Problem(.warning, describe(undecided), steps(for: undecided))] }
+    if let undecided {
+      return [Problem(.dataMismatch, .warning, describe(undecided), steps(for: undecided))]
+    }
     let outvoted = members.filter { member in
       reports.contains { $0.outvotedIDs.contains(member.id) }
     }
@@ -21,7 +31,7 @@ extension ClusterView {
     let labels = Wording.list(outvoted.map(\.label))
     let step = "Start \(labels) if necessary, and wait. A member with wrong data repairs itself."
     let summary = "the data of \(labels) has not been confirmed since a mismatch"
-    return [Problem(.warning, summary, [.init(step)])]
+    return [Problem(.dataUnconfirmed, .warning, summary, [.start(step)])]
   }
 
   private func list(_ ids: [UInt64]) -> String { Wording.list(ids.map(name(of:)).sorted()) }
@@ -32,12 +42,12 @@ extension ClusterView {
     return "the data of \(groups[0]) differs from that of \(others), and no majority agrees"
   }
 
-  private func steps(for mismatch: Martletpb.MismatchReport) -> [Problem.Step] {
-    var steps: [Problem.Step] = []
+  private func steps(for mismatch: Martletpb.MismatchReport) -> [Remedy] {
+    var steps: [Remedy] = []
     if !mismatch.awaitedIDs.isEmpty {
       let awaited = list(mismatch.awaitedIDs)
       steps.append(
-        .init("Start \(awaited) if necessary, and wait. A majority then decides by itself.")
+        .start("Start \(awaited) if necessary, and wait. A majority then decides by itself.")
       )
     }
     if !mismatch.copyIDs.isEmpty {
@@ -49,7 +59,7 @@ extension ClusterView {
   }
 
   /// Without this, only the data of the upgraded members would be offered.
-  private func upgradeSteps(toKeep group: [UInt64]) -> [Problem.Step] {
+  private func upgradeSteps(toKeep group: [UInt64]) -> [Remedy] {
     let holders = voters.filter { group.contains($0.id) }
     guard !holders.contains(where: \.canResolve),
       let kept = holders.first(where: \.predatesResolve)
@@ -58,7 +68,7 @@ extension ClusterView {
   }
 
   /// The remedy for an alarm whose cause no member knows.
-  private var alarmSteps: [Problem.Step] {
+  private var alarmSteps: [Remedy] {
     let disarm = "martletctl alarm disarm"
     guard members.count > 1 else {
       return [.init("There is no other copy of the data. If it is correct, disarm:", disarm)]
@@ -82,20 +92,20 @@ extension ClusterView {
   }
 
   /// A diverged member raises the alarm for itself, and no other member knows why.
-  private func stepsToStart(_ named: [MemberHealth]) -> [Problem.Step] {
+  private func stepsToStart(_ named: [MemberHealth]) -> [Remedy] {
     named.filter { $0.state == .down }.map {
-      Problem.Step(
+      Remedy.start(
         "Start \($0.label) if you can, and check the status again. It may have acknowledged writes that the others lack."
       )
     }
   }
 
   /// One alternative for each group that has a member whose data can be kept.
-  private func choices(_ groups: [[UInt64]]) -> [Problem.Step] {
-    groups.compactMap { group -> Problem.Step? in
+  private func choices(_ groups: [[UInt64]]) -> [Remedy] {
+    groups.compactMap { group -> Remedy? in
       let able = voters.filter { server == .martlet && group.contains($0.id) && $0.canResolve }
       guard let kept = able.first(where: { $0.id == leaderID }) ?? able.first else { return nil }
-      return Problem.Step(
+      return Remedy(
         "To keep the data of \(kept.label), and repair the members that differ from it:",
         "martletctl alarm resolve --keep \(argument(for: kept))"
       )
@@ -116,7 +126,7 @@ extension ClusterView {
         isEmpty
         ? "\(member.label) has not received the cluster's data yet"
         : "the data of \(member.label) has not been compared successfully"
-      return Problem(.warning, summary, [.init(step)])
+      return Problem(.dataUnconfirmed, .warning, summary, [.restart(step)])
     }
   }
 }

@@ -18,6 +18,7 @@ extension ClusterView {
     let distance = Wording.duration(seconds: UInt64(lead / 1000))
     return [
       Problem(
+        .recordedTimeAhead,
         .warning,
         "the recorded time is \(distance) in the future",
         cause: "a leader's clock was ahead, or the members' clocks are behind",

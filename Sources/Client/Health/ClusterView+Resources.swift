@@ -16,7 +16,9 @@ extension ClusterView {
     let disarm = "martletctl alarm disarm"
     if let names = names(with: .nospace) {
       let steps = spaceSteps + [.init("Then disarm the alarm if it is still raised:", disarm)]
-      problems.append(Problem(.critical, "the NOSPACE alarm is raised for \(names)", steps))
+      problems.append(
+        Problem(.alarmNoSpace, .critical, "the NOSPACE alarm is raised for \(names)", steps)
+      )
     }
     return problems
   }
@@ -37,7 +39,7 @@ extension ClusterView {
       let store = isAll ? "the store" : "the store of \(Wording.list(full.map(\.label)))"
       let effect = percent >= 100 ? " and rejects writes" : ""
       let summary = "\(store) uses \(percent) % of its quota\(effect)"
-      problems.append(Problem(.warning, summary, spaceSteps))
+      problems.append(Problem(.quotaLow, .warning, summary, spaceSteps))
     }
     return problems + diskSpaceProblems
   }
@@ -50,16 +52,16 @@ extension ClusterView {
       else { continue }
       let free = ByteCount.text(report.diskFreeBytes)
       let directory = Wording.printable(report.dataDirectory)
-      let step = Problem.Step("Free space on the file system of \(directory).")
+      let step = Remedy("Free space on the file system of \(directory).")
       problems.append(
-        Problem(.warning, "the disk of \(member.label) has only \(free) free", [step])
+        Problem(.diskLow, .warning, "the disk of \(member.label) has only \(free) free", [step])
       )
     }
     return problems
   }
 
-  private var spaceSteps: [Problem.Step] {
-    var steps: [Problem.Step] = [
+  private var spaceSteps: [Remedy] {
+    var steps: [Remedy] = [
       .init(
         "Discard the history, which includes deleted keys, unless you have just done so:",
         "martletctl compaction \(revision)"
@@ -77,7 +79,7 @@ extension ClusterView {
     let flags = compacts ? "" : ", or with --auto-compaction-mode space"
     let restart =
       "If that is not enough, restart each affected member with a larger --quota-backend-bytes"
-    return steps + [.init("\(restart)\(flags).")]
+    return steps + [.restart("\(restart)\(flags).")]
   }
 
   // MARK: Certificates and clocks
@@ -96,7 +98,12 @@ extension ClusterView {
           ? "Its automatic renewal is overdue. Check the log and the clock of \(member.label), and that it can write \(file)."
           : "Replace \(file) on the machine of \(member.label)."
         let expiry = Wording.expiry(certificate.expires, now: now)
-        return Problem(.warning, "the \(use) of \(member.label) \(expiry)", [.init(step)])
+        return Problem(
+          .certificateExpiring,
+          .warning,
+          "the \(use) of \(member.label) \(expiry)",
+          [.init(step)]
+        )
       }
     }
   }
@@ -114,6 +121,7 @@ extension ClusterView {
     return clocks.filter { ($0.seconds - median).magnitude > Self.clockSkewSecondsMax }.map {
       let skew = Wording.duration(seconds: ($0.seconds - median).magnitude)
       return Problem(
+        .clockSkew,
         .warning,
         "the clock of \($0.member.label) is \(skew) \($0.seconds > median ? "ahead" : "behind")",
         [.init("Synchronize the members' clocks, for example with:", "timedatectl set-ntp true")]
@@ -127,34 +135,41 @@ extension ClusterView {
     guard hasQuorum else { return [] }
     var notes: [Problem] = []
     if voters.count == 2, members.allSatisfy({ $0.role != .learner }) {
-      let add = isManaged ? "member invite" : "member add NAME --learner --peer-urls URL"
-      let step = Problem.Step("Add a third:", "martletctl \(add)")
-      notes.append(Problem(.note, "two members tolerate no failure", [step]))
+      notes.append(
+        Problem(.twoMembers, .note, "two members tolerate no failure", [.addThirdMember])
+      )
     }
     for member in members where member.role == .learner && member.state == .up && !member.runsEtcd {
       let promote = "martletctl member promote \(argument(for: member))"
-      let step = Problem.Step("Promote it at a voter's endpoint when it has caught up:", promote)
-      notes.append(Problem(.note, "\(member.label) is a learner and does not vote", [step]))
+      let step = Remedy("Promote it at a voter's endpoint when it has caught up:", promote)
+      notes.append(
+        Problem(
+          .learnerNotPromoted,
+          .note,
+          "\(member.label) is a learner and does not vote",
+          [step]
+        )
+      )
     }
     let priority = { (member: MemberHealth) in member.report?.leaderPriority ?? 0 }
     if let leader = voters.first(where: { $0.id == leaderID }), leader.report != nil,
       let preferred = voters.first(where: { $0.isWorking && priority($0) > priority(leader) })
     {
-      let step = Problem.Step("Leadership moves to it once it has been healthy for a while.")
+      let step = Remedy("Leadership moves to it once it has been healthy for a while.")
       let summary = "\(preferred.label) has a higher priority than the leader"
-      notes.append(Problem(.note, summary, [step]))
+      notes.append(Problem(.leaderNotPreferred, .note, summary, [step]))
     }
     if Set(members.map(\.version).filter { !$0.isEmpty }).count > 1, switchProblem == nil {
-      let step = Problem.Step("Finish the upgrade, one member at a time.")
-      notes.append(Problem(.note, "the members run different versions", [step]))
+      let step = Remedy("Finish the upgrade, one member at a time.")
+      notes.append(Problem(.versionsDiffer, .note, "the members run different versions", [step]))
     }
     let silent = members.filter { $0.report == nil && ($0.state == .up || $0.state == .unknown) }
     if server != .martlet, !silent.isEmpty {
-      let step = Problem.Step(
+      let step = Remedy(
         "This server reports only on itself. List all members in --endpoints."
       )
       let summary = "there are no details about \(Wording.list(silent.map(\.label)))"
-      notes.append(Problem(.note, summary, [step]))
+      notes.append(Problem(.membersNotExamined, .note, summary, [step]))
     }
     return notes
   }

@@ -1,4 +1,6 @@
+import MartletBase
 package import MartletProto
+import MartletRPC
 
 // Conversions from the servers' responses.
 extension ClusterView {
@@ -8,17 +10,11 @@ extension ClusterView {
     alarms = response.alarms
     featureLevel = response.featureLevel
     isManaged = response.isManaged
-    for index in members.indices { members[index].failure = shown(members[index].failure) }
+    for index in members.indices where isManaged { members[index].fault?.advice = "" }
     (settings, isBackupPaused) = (response.settings, response.isBackupPaused)
     authorities = response.authorities
     isAuthDisabled = !response.isAuthEnabled
     isQuorumConfirmed = response.hasQuorum
-  }
-
-  /// Removes the advice to trust an unknown authority. In a managed cluster, that is always another cluster's.
-  func shown(_ failure: String) -> String {
-    guard isManaged, let advice = failure.firstRange(of: "; to trust it") else { return failure }
-    return String(failure[..<advice.lowerBound])
   }
 
   /// For etcd, and for Martlet up to 0.2.0. Only their metrics tell which peers they are connected to.
@@ -31,7 +27,7 @@ extension ClusterView {
     self.init(status.header)
     self.isQuorumConfirmed = isQuorumConfirmed
     server = metrics?.isMartlet ?? (status.dbSizeLive > 0) ? .earlierMartlet : .etcd
-    alarms = status.errors.compactMap(Self.alarm)
+    alarms = status.errors.compactMap { .init(statusError: $0) }
     members = list.map { listed in
       var member = MemberHealth(listed)
       if listed.id == observerID {
@@ -70,16 +66,6 @@ extension ClusterView {
       diskFreeBytes: -1
     )
   }
-
-  /// Parses `memberID:123 alarm:NOSPACE`. The call that lists alarms would need a quorum.
-  private static func alarm(_ text: String) -> Etcdserverpb.AlarmMember? {
-    func value(_ prefix: String) -> Substring? {
-      text.split(separator: " ").first { $0.hasPrefix(prefix) }?.dropFirst(prefix.count)
-    }
-    let types: [Substring: Etcdserverpb.AlarmType] = ["NOSPACE": .nospace, "CORRUPT": .corrupt]
-    guard let type = value("alarm:").flatMap({ types[$0] }) else { return nil }
-    return .init(memberID: value("memberID:").flatMap { UInt64($0) } ?? 0, alarm: type)
-  }
 }
 
 extension MemberHealth {
@@ -94,17 +80,18 @@ extension MemberHealth {
   fileprivate init(_ observed: Martletpb.ObservedMember) {
     let listed = observed.listed ?? .init()
     self.init(listed.member ?? .init())
-    if !observed.isReachable {
+    // A diverged member has left Raft by itself.
+    if !observed.isReachable, observed.report?.divergence == nil {
       // A member publishes its name when it first starts.
-      state = name.isEmpty ? .notStarted : .down
+      state = name.isEmpty ? .notStarted : observed.report == nil ? .down : .cutOff
       downSeconds = observed.unreachableSeconds > 0 ? observed.unreachableSeconds : nil
       isDownTimeLowerBound = observed.wasNeverReached
     }
     if name.isEmpty { name = listed.reservedName }
     if listed.isReadReplica { role = .readReplica }
-    (failure, report) = (Wording.connectionFailure(observed.failure), observed.report)
+    (fault, report) = (observed.fault, observed.report)
     if observed.runsEtcd {
-      (runsEtcd, version, failure) = (true, "etcd", "")
+      (runsEtcd, version, fault) = (true, "etcd", nil)
     } else if !observed.version.isEmpty {
       version = "Martlet \(observed.version)"
     } else if observed.isReachable, observed.report == nil, observed.failure.isEmpty {

@@ -10,11 +10,12 @@ extension ClusterView {
 
   static func roleProblems(of subject: String, cause: String) -> [Problem] {
     guard !cause.isEmpty else { return [] }
-    let step = Problem.Step(
+    let step = Remedy(
       "Check the role and the service that issues its credentials. The previous ones are used until S3 rejects them."
     )
     return [
       Problem(
+        .backupCredentialsStale,
         .warning,
         "\(subject) cannot renew its credentials for the backup",
         cause: cause,

@@ -21,7 +21,7 @@ extension ClusterView {
   }
 
   /// The command that gives a value to all members without a flag of their own.
-  func settingStep(_ text: String, _ name: String, _ value: String) -> Problem.Step {
+  func settingStep(_ text: String, _ name: String, _ value: String) -> Remedy {
     .init(text, "martletctl setting set \(name) \(Wording.argument(value, or: "VALUE"))")
   }
 
@@ -29,7 +29,7 @@ extension ClusterView {
     guard isBackupPaused, let url = setting("backup-url"),
       voters.contains(where: { $0.setting("backup-url")?.problem.isEmpty == false })
     else { return [] }
-    let steps: [Problem.Step] = [
+    let steps: [Remedy] = [
       settingStep(
         "If the original cluster is gone for good, resume the backup:",
         "backup-url",
@@ -40,7 +40,7 @@ extension ClusterView {
       ),
     ]
     let summary = "the backup is paused, because this cluster was restored, recovered or promoted"
-    return [Problem(.warning, summary, steps)]
+    return [Problem(.backupPaused, .warning, summary, steps)]
   }
 
   /// One problem for each cause.
@@ -54,12 +54,12 @@ extension ClusterView {
       guard name != "require-encryption" else {
         let step = "Restart \(names) with --encryption-key-file, or unset require-encryption."
         let summary = "the cluster requires encryption, but the data of \(names) is not encrypted"
-        return Problem(.warning, summary, [.init(step)])
+        return Problem(.encryptionMissing, .warning, summary, [.restart(step)])
       }
       let step =
         "Remove the cause at \(names); a change of flags or variables needs a restart. Or choose another value with `martletctl setting set \(name)`."
       let summary = "the setting \(name) is not in effect at \(names)"
-      return Problem(.warning, summary, cause: cause, [.init(step)])
+      return Problem(.settingUnusable, .warning, summary, cause: cause, [.restart(step)])
     }
   }
 
@@ -73,16 +73,18 @@ extension ClusterView {
       let texts: [String] = [own.value, setting.value].map { $0.isEmpty ? "none" : $0 }
       let cause = name == "audit-reads" ? "" : "flag: \(texts[0]), setting: \(texts[1])"
       let summary = "a flag of \(member.label) overrides the setting \(name)"
-      return Problem(matters ? .warning : .note, summary, cause: cause, removal(name, member))
+      return Problem(
+        .settingOverridden,
+        matters ? .warning : .note,
+        summary,
+        cause: cause,
+        removal(name, member)
+      )
     }
   }
 
-  func removal(_ flag: String, _ member: MemberHealth) -> [Problem.Step] {
-    let restart = Problem.Step("Restart \(member.label) without --\(flag) and its variable.")
-    guard isManaged, SettingNames.all.contains(flag) else { return [restart] }
-    let file = Wording.argument("\(member.report?.dataDirectory ?? "")/settings", or: "SETTINGS")
-    let text = "On the machine of \(member.label), remove it from the saved flags:"
-    return [.init(text, "sed -i '/^--\(flag)=/d' \(file)"), restart]
+  func removal(_ flag: String, _ member: MemberHealth) -> [Remedy] {
+    [.removeFlag(flag, member: member.label, dataDirectory: member.report?.dataDirectory ?? "")]
   }
 }
 

@@ -5,6 +5,7 @@ extension ClusterView {
     guard !left.isEmpty else { return nil }
     let names: String = Wording.list(left.map(\.label))
     return Problem(
+      .memberRunsEtcd,
       hasQuorum ? .warning : .critical,
       "\(names) still \(left.count == 1 ? "runs" : "run") etcd",
       cause: "etcd and Martlet cannot be in one cluster",

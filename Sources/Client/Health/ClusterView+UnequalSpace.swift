@@ -20,7 +20,7 @@ extension ClusterView {
       let largest = compared.max(by: { bytes($0) < bytes($1) })
     else { return [] }
     let summary = "the members have different quotas, and the smallest limits the whole cluster"
-    return [problem(summary, [SettingNames.quota], model: largest)]
+    return [problem(.quotasDiffer, summary, [SettingNames.quota], model: largest)]
   }
 
   private var unequalCompactionProblems: [Problem] {
@@ -31,15 +31,20 @@ extension ClusterView {
     // That mode is rejected while the retention is a duration.
     if names.contains(where: { model.spaceValue($0) == "revision" }) { names.reverse() }
     let summary = "the members compact differently, so the retained history depends on the leader"
-    return [problem(summary, names, model: model)]
+    return [problem(.compactionsDiffer, summary, names, model: model)]
   }
 
-  private func problem(_ summary: String, _ names: [String], model: MemberHealth) -> Problem {
+  private func problem(
+    _ code: ProblemCode,
+    _ summary: String,
+    _ names: [String],
+    model: MemberHealth
+  ) -> Problem {
     let cause: [String] = compared.map {
       "\($0.label): \(names.map($0.spaceValue).map { $0 == "0" ? "the default" : $0 }.joined(separator: " "))"
     }
-    var steps: [Problem.Step] = []
-    var restarts: [Problem.Step] = []
+    var steps: [Remedy] = []
+    var restarts: [Remedy] = []
     for name in names {
       let value: String = model.spaceValue(name)
       let others: [MemberHealth] = compared.filter { $0.spaceValue(name) != value }
@@ -48,10 +53,10 @@ extension ClusterView {
         restarts += others.filter { !$0.follows(name) }.flatMap { removal(name, $0) }
       } else {
         let flag = Martletpb.SafeguardFlag(name: name, value: value)
-        restarts += others.map { .init("Restart \($0.label) with \(flag.argument).") }
+        restarts += others.map { .restart("Restart \($0.label) with \(flag.argument).") }
       }
     }
-    return Problem(.warning, summary, cause: cause.joined(separator: ", "), steps + restarts)
+    return Problem(code, .warning, summary, cause: cause.joined(separator: ", "), steps + restarts)
   }
 }
 

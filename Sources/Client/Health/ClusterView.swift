@@ -1,3 +1,4 @@
+package import MartletBase
 package import MartletProto
 
 /// The result of examining one endpoint.
@@ -8,7 +9,11 @@ package struct EndpointResult: Sendable {
     case leaderless(String)
     /// The endpoint accepted the connection, but did not describe its cluster.
     case withheld(String)
-    case unreachable(String)
+    /// Like `withheld`, because the member is repairing damaged files.
+    case repairing
+    /// Like `withheld`, at a standby that needs credentials.
+    case lockedStandby
+    case unreachable(ConnectionFault)
   }
 
   package var endpoint: String
@@ -21,17 +26,19 @@ package struct EndpointResult: Sendable {
 
   var view: ClusterView? { if case .view(let view) = outcome { view } else { nil } }
 
-  var isRepairing: Bool {
-    if case .withheld(ClusterSurvey.repairingReason) = outcome { true } else { false }
-  }
+  var isRepairing: Bool { if case .repairing = outcome { true } else { false } }
 
   var isLeaderless: Bool { if case .leaderless = outcome { true } else { false } }
 
   /// Why there is no view.
-  var failure: String? {
+  func failure(isManaged: Bool = false) -> String? {
     switch outcome {
     case .view: nil
-    case .leaderless(let text), .withheld(let text), .unreachable(let text): Wording.printable(text)
+    case .leaderless(let text), .withheld(let text): Wording.printable(text)
+    case .repairing: "the member is repairing damaged files"
+    case .lockedStandby: "it is a standby, and its primary has enabled authentication"
+    case .unreachable(let fault):
+      Wording.printable(Wording.clause(fault.text(isManaged: isManaged)))
     }
   }
 }
@@ -129,8 +136,8 @@ package struct MemberHealth: Sendable {
   package var state = State.up
   package var peerURLs: [String] = []
   package var clientURLs: [String] = []
-  /// Why the observer's call to the member failed; empty if it did not.
-  package var failure = ""
+  /// Why the observer's call to the member failed; nil if it did not.
+  package var fault: ConnectionFault?
   /// How long the observer has been without a connection to it.
   package var downSeconds: Int64?
   package var isDownTimeLowerBound = false
@@ -147,6 +154,7 @@ package struct MemberHealth: Sendable {
     self.name = name
   }
 
+  var failure: String { Wording.clause(fault?.description ?? "") }
   var hexID: String { String(id, radix: 16) }
   var label: String { name.isEmpty ? hexID : Wording.printable(name) }
 

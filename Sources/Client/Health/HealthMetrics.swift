@@ -1,6 +1,7 @@
 /// The health indicators in a server's `/metrics`. The page needs no password, and therefore no
 /// quorum.
 struct HealthMetrics: Equatable {
+  private(set) var memberID: UInt64?
   private(set) var hasLeader = false
   private(set) var isMartlet = false
   private(set) var isRepairing = false
@@ -31,7 +32,8 @@ struct HealthMetrics: Equatable {
       case "etcd_server_quota_backend_bytes": quotaBytes = Int64(exactly: value) ?? 0
       case "etcd_server_id":
         isMember = true
-        if let id = Self.id("server_id", in: line) { connected.insert(id) }
+        memberID = Self.id("server_id", in: line)
+        if let memberID { connected.insert(memberID) }
       case "etcd_network_active_peers":
         listsPeers = true
         if value > 0, let id = Self.id("Remote", in: line) { connected.insert(id) }

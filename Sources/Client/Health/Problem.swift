@@ -20,17 +20,28 @@ package struct Problem: Sendable, Equatable {
     }
   }
 
+  package var code: ProblemCode
   package var severity: Severity
   /// A clause that can follow `Degraded: `.
   package var summary: String
   /// The cause that a server or the system has given; empty when there is none.
   package var cause = ""
-  package var steps: [Step]
+  var remedies: [Remedy]
+  var deployment: Deployment = .flags
 
-  init(_ severity: Severity, _ summary: String, cause: String = "", _ steps: [Step] = []) {
+  init(
+    _ code: ProblemCode,
+    _ severity: Severity,
+    _ summary: String,
+    cause: String = "",
+    _ remedies: [Remedy] = []
+  ) {
+    self.code = code
     self.severity = severity
     self.summary = summary
     self.cause = Wording.printable(cause)
-    self.steps = steps
+    self.remedies = remedies
   }
+
+  package var steps: [Step] { Remedy.steps(remedies, for: deployment) }
 }

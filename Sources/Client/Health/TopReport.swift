@@ -173,13 +173,13 @@ extension Martletpb.MissingMember {
   package var warning: String {
     let member = name.isEmpty ? String(id, radix: 16) : Wording.printable(name)
     return
-      "member \(member) is not included: \(Wording.printable(Wording.connectionFailure(reason)))"
+      "member \(member) is not included: \(Wording.printable(Wording.clause(reason)))"
   }
 
   fileprivate var json: JSONValue {
     .object([
       ("id", .string(String(id, radix: 16))), ("name", .string(name)),
-      ("reason", .string(Wording.connectionFailure(reason))),
+      ("reason", .string(Wording.clause(reason))),
     ])
   }
 }

@@ -7,13 +7,10 @@ package enum Wording {
     String(decoding: KeyText.line(Array(text.utf8)), as: UTF8.self)
   }
 
-  /// Shortens `connecting to ADDRESS failed: Connection refused` to its reason.
-  static func connectionFailure(_ text: String) -> String {
-    guard text.hasPrefix("connecting to "), let end = text.firstRange(of: " failed: ")?.upperBound
-    else { return text }
-    let reason = text[end...]
+  /// Turns the system's `Connection refused` into a part of a sentence.
+  static func clause(_ reason: String) -> String {
     let isWord = reason.dropFirst().first?.isLowercase == true
-    return isWord ? reason.prefix(1).lowercased() + reason.dropFirst() : String(reason)
+    return isWord ? reason.prefix(1).lowercased() + reason.dropFirst() : reason
   }
 
   /// Whether a shell and martletctl take the text as one plain argument.

@@ -68,7 +68,7 @@ extension Connection {
       response = try await call("History/RevisionAt", request, isRead: true)
     } catch {
       if error.isUnimplemented { throw RevisionTimeError.unsupported }
-      if error.message.hasPrefix("martlet: the recorded times are unreliable") {
+      if error.kind == .unreliableTimes {
         throw RevisionTimeError.unreliable(
           reason: String(error.message.trimmingPrefix("martlet: "))
         )

@@ -1,5 +1,6 @@
 package import MartletClient
 package import MartletProto
+import MartletRPC
 
 /// A client that sends the API's wire messages, each call with the same timeout.
 package struct Connection: Sendable {
@@ -56,7 +57,7 @@ package struct Connection: Sendable {
     do throws(ClientError) {
       return try await client.call(method, request, isRead: isRead, at: endpoint, deadline: timeout)
     } catch {
-      guard let standbyReads, error.isLinearizableReadAtStandby,
+      guard let standbyReads, error.kind == .readAtStandby,
         let repeated = StandbyReads.serializable(request)
       else { throw error }
       let standby = endpoint ?? error.endpoint

@@ -1,4 +1,5 @@
 package import MartletClient
+import MartletRPC
 
 /// Looks up the remaining TTL of leases. Each lease is requested once.
 package struct LeaseLookup {
@@ -20,7 +21,7 @@ package struct LeaseLookup {
       known[lease] = .some(status)
       return status
     } catch {
-      if let standbyReads = connection.standbyReads, error.isLeaseUnknownAtStandby {
+      if let standbyReads = connection.standbyReads, error.kind == .leaseAtStandby {
         standbyReads.noteRead(at: error.endpoint)
       } else if error.code != .leaseNotFound {
         throw error

@@ -1,4 +1,4 @@
-package import MartletClient
+import MartletClient
 import MartletProto
 import Synchronization
 
@@ -42,17 +42,5 @@ package final class StandbyReads: Sendable {
     case .requestTxn(let txn): .init(request: serializable(txn).map { .requestTxn($0) })
     default: operation
     }
-  }
-}
-
-// The texts are those of the server's `StandbyRules`.
-extension ClientError {
-  /// Whether a standby has rejected a linearizable read.
-  package var isLinearizableReadAtStandby: Bool {
-    message.hasPrefix("etcdserver: this member is a standby and does not serve linearizable reads")
-  }
-
-  var isLeaseUnknownAtStandby: Bool {
-    message.hasPrefix("etcdserver: this member is a standby and does not have the lease")
   }
 }

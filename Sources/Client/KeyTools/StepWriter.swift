@@ -1,5 +1,6 @@
 package import MartletClient
 import MartletProto
+import MartletRPC
 
 /// Carries out many changes in few transactions.
 ///
@@ -113,6 +114,6 @@ package struct RejectedWrite: Error, CustomStringConvertible {
 extension ClientError {
   /// Whether the request exceeds the server's size limit. gRPC rejects the largest ones with its own message.
   package var isTooLarge: Bool {
-    code == .requestTooLarge || grpcStatus == 8 && message.contains("larger than max")
+    code == .requestTooLarge || kind == .messageTooLarge
   }
 }

@@ -124,6 +124,8 @@ public struct ClientConfiguration: Sendable {
       package var certificate = "certificateFile and keyFile"
       /// Nil when it cannot be set.
       package var serverName: String? = "serverName"
+      /// See `ClientTLSNames.origin`.
+      package var origin: String?
 
       package init() {}
     }
@@ -161,6 +163,7 @@ public struct ClientConfiguration: Sendable {
       settings.names.authoritiesFile = names.authoritiesFile
       settings.names.certificate = names.certificate
       settings.names.serverName = names.serverName
+      settings.names.origin = names.origin
       settings.names.expectsClientPort = true
       return settings
     }

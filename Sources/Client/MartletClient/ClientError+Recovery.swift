@@ -12,7 +12,7 @@ extension ClientError {
     case .notLeader, .invalidAuthToken, .authRevisionIsOld, .leaseLost, .conflict: .later
     case .other where outcome == .refused: isOverRate ? .later : .never
     // A response above `responseBytesMax` stays too large.
-    case .other: message.contains("larger than max") ? .never : .later
+    case .other: kind == .messageTooLarge ? .never : .later
     default: .never
     }
   }

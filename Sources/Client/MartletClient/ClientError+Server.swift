@@ -1,4 +1,5 @@
-import MartletRPC
+package import MartletBase
+package import MartletRPC
 
 /// The effect of a request on the cluster, which determines whether it may be retried.
 enum RequestEffect {
@@ -12,97 +13,83 @@ enum RequestEffect {
 }
 
 extension ClientError {
-  private static let compactedText: String = "mvcc: required revision has been compacted"
+  /// The server's error in more detail than `code`; nil if no decision depends on it.
+  package var kind: StatusKind? { StatusKind(message: message) }
 
-  /// The meanings of the server's error messages. These exact texts are etcd's contract with its
-  /// clients.
-  private static let rows: [String: (code: Code, outcome: Outcome)] = [
-    "key is not provided": (.emptyKey, .refused),
-    "key not found": (.keyNotFound, .refused),
-    "value is provided": (.valueProvided, .refused),
-    "lease is provided": (.leaseProvided, .refused),
-    "too many operations in txn request": (.tooManyOperations, .refused),
-    "duplicate key given in txn request": (.duplicateKey, .refused),
-    "invalid client api version": (.invalidClientVersion, .refused),
-    "invalid sort option": (.invalidSortOption, .refused),
-    compactedText: (.compacted, .refused),
-    "mvcc: required revision is a future revision": (.futureRevision, .refused),
-    "mvcc: database space exceeded": (.noSpace, .refused),
-    "requested lease not found": (.leaseNotFound, .refused),
-    "lease already exists": (.leaseExists, .refused),
-    "too large lease TTL": (.leaseTTLTooLarge, .refused),
-    "watch canceled": (.watchCanceled, .refused),
-    "member ID already exist": (.memberExists, .refused),
-    "Peer URLs already exists": (.peerURLExists, .refused),
-    "re-configuration failed due to not enough started members":
-      (.notEnoughStartedMembers, .refused),
-    "given member URLs are invalid": (.invalidMemberURLs, .refused),
-    "member not found": (.memberNotFound, .refused),
-    "can only promote a learner member": (.memberIsNotLearner, .refused),
-    "can only promote a learner member which is in sync with leader":
-      (.learnerIsNotReady, .refused),
-    "too many learner members in cluster": (.tooManyLearners, .refused),
-    "cluster ID mismatch": (.clusterIDMismatch, .refused),
-    "request is too large": (.requestTooLarge, .refused),
-    "too many requests": (.tooManyRequests, .notDone),
-    "root user does not exist": (.rootUserMissing, .refused),
-    "root user does not have root role": (.rootRoleMissing, .refused),
-    "user name already exists": (.userExists, .refused),
-    "user name is empty": (.userNameEmpty, .refused),
-    "user name not found": (.userNotFound, .refused),
-    "role name already exists": (.roleExists, .refused),
-    "role name not found": (.roleNotFound, .refused),
-    "role name is empty": (.roleNameEmpty, .refused),
-    "authentication failed, invalid user ID or password": (.authenticationFailed, .refused),
-    "permission not given": (.permissionNotGiven, .refused),
-    "permission denied": (.permissionDenied, .refused),
-    "role is not granted to the user": (.roleNotGranted, .refused),
-    "permission is not granted to the role": (.permissionNotGranted, .refused),
-    "authentication is not enabled": (.authNotEnabled, .refused),
-    "invalid auth token": (.invalidAuthToken, .notDone),
-    "invalid auth management": (.invalidAuthManagement, .refused),
-    "revision of auth store is old": (.authRevisionIsOld, .notDone),
-    "no leader": (.noLeader, .notDone),
-    "no space left on device": (.unavailable, .notDone),
-    "not leader": (.notLeader, .refused),
-    "leader changed": (.leaderChanged, .unknown),
-    "not capable": (.notCapable, .refused),
-    "server stopped": (.stopped, .unknown),
-    "request timed out": (.timeout, .unknown),
-    "request timed out, possibly due to previous leader failure":
-      (.timeoutAfterLeaderFailure, .unknown),
-    "request timed out, possibly due to connection lost": (.timeoutAfterConnectionLoss, .unknown),
-    "request timed out, waiting for the applied index took too long":
-      (.timeoutWaitingForApply, .unknown),
-    "unhealthy cluster": (.unhealthy, .refused),
-    "corrupt cluster": (.corrupt, .refused),
-    "rpc not supported for learner": (.notSupportedByLearner, .notDone),
-    "bad leader transferee": (.badLeaderTransferee, .refused),
-    "wrong downgrade target version format": (.invalidDowngradeFormat, .refused),
-    "invalid downgrade target version": (.invalidDowngradeTarget, .refused),
-    "cluster version not found during downgrade": (.noClusterVersion, .refused),
-    "cluster has a downgrade job in progress": (.downgradeInProgress, .refused),
-    "no inflight downgrade job": (.noDowngrade, .refused),
-    "request canceled": (.canceled, .unknown),
-    "context deadline exceeded": (.deadlineExceeded, .unknown),
-  ]
+  /// Why no connection could be opened; nil after any other failure.
+  package var fault: ConnectionFault? { dialError.map { ConnectionFault($0) } }
 
-  /// The response to a login of a user who was created without a password.
-  package static let noPasswordText =
-    "auth: authentication failed, password was given for no password user"
-
-  /// Looks `message` up in the table. Within a reason, a known text may be surrounded by other
-  /// text.
-  private static func row(_ message: String) -> (code: Code, outcome: Outcome)? {
-    if message == noPasswordText { return (.authenticationFailed, .refused) }
-    guard let start = message.firstRange(of: "etcdserver: ") else { return nil }
-    let text = String(message[start.upperBound...])
-    // These texts continue with details, such as the name of the limit.
-    if text.hasPrefix("invalid setting") { return (.invalidArgument, .refused) }
-    if text.hasPrefix("limit exceeded") || text.hasPrefix("the setting ") {
-      return (.other, .refused)
+  /// Nil if the status code says as much.
+  private static func meaning(of kind: StatusKind?) -> (code: Code, outcome: Outcome)? {
+    switch kind {
+    case .emptyKey: (.emptyKey, .refused)
+    case .keyNotFound: (.keyNotFound, .refused)
+    case .valueProvided: (.valueProvided, .refused)
+    case .leaseProvided: (.leaseProvided, .refused)
+    case .tooManyOperations: (.tooManyOperations, .refused)
+    case .duplicateKey: (.duplicateKey, .refused)
+    case .invalidClientVersion: (.invalidClientVersion, .refused)
+    case .invalidSortOption: (.invalidSortOption, .refused)
+    case .compacted: (.compacted, .refused)
+    case .futureRevision: (.futureRevision, .refused)
+    case .noSpace: (.noSpace, .refused)
+    case .leaseNotFound: (.leaseNotFound, .refused)
+    case .leaseExists: (.leaseExists, .refused)
+    case .leaseTTLTooLarge: (.leaseTTLTooLarge, .refused)
+    case .watchCanceled: (.watchCanceled, .refused)
+    case .memberExists: (.memberExists, .refused)
+    case .peerURLExists: (.peerURLExists, .refused)
+    case .notEnoughStartedMembers: (.notEnoughStartedMembers, .refused)
+    case .invalidMemberURLs: (.invalidMemberURLs, .refused)
+    case .memberNotFound: (.memberNotFound, .refused)
+    case .memberIsNotLearner: (.memberIsNotLearner, .refused)
+    case .learnerIsNotReady: (.learnerIsNotReady, .refused)
+    case .tooManyLearners: (.tooManyLearners, .refused)
+    case .clusterIDMismatch: (.clusterIDMismatch, .refused)
+    case .requestTooLarge: (.requestTooLarge, .refused)
+    case .tooManyRequests: (.tooManyRequests, .notDone)
+    case .rootUserMissing: (.rootUserMissing, .refused)
+    case .rootRoleMissing: (.rootRoleMissing, .refused)
+    case .userExists: (.userExists, .refused)
+    case .userNameEmpty: (.userNameEmpty, .refused)
+    case .userNotFound: (.userNotFound, .refused)
+    case .roleExists: (.roleExists, .refused)
+    case .roleNotFound: (.roleNotFound, .refused)
+    case .roleNameEmpty: (.roleNameEmpty, .refused)
+    case .authenticationFailed, .loginWithoutPassword: (.authenticationFailed, .refused)
+    case .permissionNotGiven: (.permissionNotGiven, .refused)
+    case .permissionDenied: (.permissionDenied, .refused)
+    case .roleNotGranted: (.roleNotGranted, .refused)
+    case .permissionNotGranted: (.permissionNotGranted, .refused)
+    case .authNotEnabled: (.authNotEnabled, .refused)
+    case .invalidAuthToken: (.invalidAuthToken, .notDone)
+    case .invalidAuthManagement: (.invalidAuthManagement, .refused)
+    case .authRevisionIsOld: (.authRevisionIsOld, .notDone)
+    case .noLeader: (.noLeader, .notDone)
+    case .diskFull: (.unavailable, .notDone)
+    case .notLeader: (.notLeader, .refused)
+    case .leaderChanged: (.leaderChanged, .unknown)
+    case .notCapable: (.notCapable, .refused)
+    case .stopped: (.stopped, .unknown)
+    case .timeout: (.timeout, .unknown)
+    case .timeoutAfterLeaderFailure: (.timeoutAfterLeaderFailure, .unknown)
+    case .timeoutAfterConnectionLoss: (.timeoutAfterConnectionLoss, .unknown)
+    case .timeoutWaitingForApply: (.timeoutWaitingForApply, .unknown)
+    case .unhealthy: (.unhealthy, .refused)
+    case .corrupt: (.corrupt, .refused)
+    case .notSupportedByLearner: (.notSupportedByLearner, .notDone)
+    case .badLeaderTransferee: (.badLeaderTransferee, .refused)
+    case .invalidDowngradeFormat: (.invalidDowngradeFormat, .refused)
+    case .invalidDowngradeTarget: (.invalidDowngradeTarget, .refused)
+    case .noClusterVersion: (.noClusterVersion, .refused)
+    case .downgradeInProgress: (.downgradeInProgress, .refused)
+    case .noDowngrade: (.noDowngrade, .refused)
+    case .canceled: (.canceled, .unknown)
+    case .deadlineExceeded: (.deadlineExceeded, .unknown)
+    case .invalidSetting: (.invalidArgument, .refused)
+    case .limitExceeded, .rateExceeded, .settingRefused: (.other, .refused)
+    default: nil
     }
-    return rows[text]
   }
 
   /// The error that a call at `endpoint` ended with.
@@ -117,14 +104,16 @@ extension ClientError {
       grpcStatus: Int(error.code.rawValue),
       endpoint: endpoint?.name
     )
+    dialError = error.dialError
   }
 
   /// Converts the reason for which a member has cancelled a watch. It sends none for a compaction.
   init(reason: String, endpoint: String?, compactRevision: Int64? = nil) {
-    let (code, outcome) = Self.row(reason) ?? (.watchCanceled, .refused)
+    let (code, outcome) =
+      Self.meaning(of: StatusKind(message: reason)) ?? (.watchCanceled, .refused)
     let fallback: String =
       compactRevision == nil
-      ? "the server cancelled the watch" : "etcdserver: \(Self.compactedText)"
+      ? "the server cancelled the watch" : StatusKind.compacted.text
     self.init(
       compactRevision == nil ? code : .compacted,
       reason.isEmpty ? fallback : reason,
@@ -135,7 +124,7 @@ extension ClientError {
   }
 
   private static func classify(_ error: RPCError) -> (Code, Outcome) {
-    if let row = row(error.status.message) { return row }
+    if let meaning = meaning(of: error.status.kind) { return meaning }
     guard error.mayHaveBeenProcessed, error.status != .notExecuted else {
       return switch error.code {
       case .canceled: (.canceled, .notDone)

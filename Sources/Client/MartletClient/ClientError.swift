@@ -1,3 +1,5 @@
+import MartletRPC
+
 #if canImport(FoundationEssentials)
 public import FoundationEssentials
 #else
@@ -27,10 +29,12 @@ public struct ClientError: Error, Sendable {
   public let compactRevision: Int64?
   /// For an error in a watch response: the header of that response.
   package var header: ResponseHeader?
+  /// See `fault`.
+  var dialError: (any Error)?
 
   /// Whether a limit of a prefix or of the user has rejected the request. `message` names it, and `code` is `other`.
   public var isLimitExceeded: Bool {
-    code == .other && message.contains("etcdserver: limit exceeded")
+    code == .other && kind?.isOverLimit == true
   }
 
   /// An error, for example for a test double.
@@ -152,7 +156,7 @@ extension ClientError {
       endpoint: endpoint,
       compactRevision: compactRevision
     )
-    error.header = header
+    (error.header, error.dialError) = (header, dialError)
     return error
   }
 }

@@ -13,10 +13,7 @@ package final class HolderRegistry: Sendable {
   private let isDisplaced: Bool
   private let changed: @Sendable () -> Void
 
-  static let replaced = RPCStatus(
-    .permissionDenied,
-    "another data directory has taken this member's place"
-  )
+  static let replaced = RPCStatus(.permissionDenied, .callerReplaced)
   static let outdated = RPCStatus.unavailable("a member has moved; connect again")
   private static let otherLineage = RPCStatus(
     .failedPrecondition,

@@ -14,10 +14,7 @@ struct CopyDetector: Sendable {
   /// Longer than the pauses between a copy's attempts to connect.
   private static let memoryNanoseconds: UInt64 = 6_000_000_000
 
-  static let rejection = RPCStatus(
-    .alreadyExists,
-    "another process is already running as this member"
-  )
+  static let rejection = RPCStatus(.alreadyExists, .callerIsCopy)
 
   mutating func streamOpened(to instance: UInt64) { self.instance = instance }
 

@@ -75,7 +75,7 @@ final class PeerCallService: PeerService, @unchecked Sendable {
       if let other = UInt64(cluster, radix: 16), other != configuration.clusterID.rawValue {
         fields["detail"] = fields.removeValue(forKey: "error")
         transport.logger.log(.otherCluster, fields)
-      } else if status.message.hasPrefix("member ID mismatch") {
+      } else if status.kind == .otherMember {
         transport.logger.log(.otherMember, fields)
       } else {
         transport.logger.warning(
@@ -96,7 +96,7 @@ final class PeerCallService: PeerService, @unchecked Sendable {
       for (id, stream) in streams where handlers.isRemoved(stream.from) {
         forgetStream(id)
         guard let call = loop.call(id) else { continue }
-        refuse(call, RPCStatus(.permissionDenied, PeerMetadata.removedText))
+        refuse(call, RPCStatus(.permissionDenied, .callerRemoved))
       }
       loop.flush()
     }

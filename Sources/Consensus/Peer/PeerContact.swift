@@ -1,4 +1,4 @@
-import MartletBase
+package import MartletBase
 
 /// What this member knows about its connection to a peer.
 package struct PeerContact: Sendable {
@@ -8,7 +8,9 @@ package struct PeerContact: Sendable {
   /// Whether there has been a connection since this member started.
   package internal(set) var wasEverConnected = false
   /// Why the stream was lost or the last attempt has failed; nil while it is open. May contain text from the peer.
-  package internal(set) var failure: String?
+  package internal(set) var failure: ConnectionFault?
+  /// Why the last check of a new TLS connection has failed, although the stream is open.
+  package internal(set) var handshakeFailure: ConnectionFault?
   /// The peer's Martlet version according to its latest greeting. Nil before the first greeting, and for releases up to
   /// 0.2.0, which do not send it.
   package private(set) var release: String?

@@ -56,7 +56,7 @@ extension PeerLink {
       case .failure(let error):
         guard attempt == self.attempt, case .connecting = self.state else { return }
         self.openingTimeout.note(error)
-        self.failed(url, ConnectionErrorText.text(of: error), dialError: error)
+        self.failed(url, ConnectionFault(error), isRefused: PortCheck.isRefusal(error))
       }
     }
   }
@@ -90,17 +90,21 @@ extension PeerLink {
     greetingTimer = peer.eventLoop.scheduleTask(in: openingTimeout.current) {
       guard number == self.attempt, case .greeting = self.state else { return }
       self.openingTimeout.noteExpiry()
-      self.failed(link.url, "the peer did not respond in time")
+      self.failed(link.url, "the peer did not respond in time", .silent)
     }
   }
 
   private static let path = "/martletpb.Peer/RaftStream"
 
   /// Ends the attempt or the stream at `url`; the next address is tried after a wait.
-  func failed(_ url: ServerURL, _ cause: String, dialError: (any Error)? = nil) {
+  func failed(_ url: ServerURL, _ reason: String, _ kind: ConnectionFault.Kind = .other) {
+    failed(url, ConnectionFault(kind, reason), isRefused: false)
+  }
+
+  private func failed(_ url: ServerURL, _ cause: ConnectionFault, isRefused: Bool) {
     if case .closed = state { return }
     let wasOpen = isOpen
-    if lane == .control { noteFailure(at: url, cause, dialError: dialError) }
+    if lane == .control { noteFailure(at: url, cause, isRefused: isRefused) }
     if wasOpen {
       transport?.streamClosed(with: peer.id)
       peer.logger.log(
@@ -134,9 +138,8 @@ extension PeerLink {
     schedulePump()
   }
 
-  private func noteFailure(at url: ServerURL, _ cause: String, dialError: (any Error)?) {
+  private func noteFailure(at url: ServerURL, _ cause: ConnectionFault, isRefused: Bool) {
     peer.traffic.contact.withLock { $0.failure = cause }
-    let isRefused = dialError.map(PortCheck.isRefusal) ?? false
     if portCheck.noteFailure(at: url, isRefused: isRefused, of: peer.routes.urls),
       transport?.hasStream(with: peer.id) == false
     {
@@ -144,7 +147,7 @@ extension PeerLink {
     }
   }
 
-  private func noteInactive(_ cause: String) {
+  private func noteInactive(_ cause: ConnectionFault) {
     peer.handlers.offered(peer.id, nil)
     peer.handlers.priority(peer.id, nil)
     peer.traffic.closed()
@@ -152,9 +155,9 @@ extension PeerLink {
     openSince.withLock { $0 = nil }
   }
 
-  private func complain(_ url: ServerURL, _ cause: String) {
+  private func complain(_ url: ServerURL, _ cause: ConnectionFault) {
     guard peer.logOnce.isNew("\(url) \(cause)") else { return }
-    if cause.contains(ServerEvent.otherClusterError) {
+    if cause.kind == .otherCluster {
       let fields: Logger.Metadata = [
         "remote-peer-id": "\(peer.id)", "url": "\(url)",
         "error": "\(ServerEvent.otherClusterError)", "detail": "\(cause)",

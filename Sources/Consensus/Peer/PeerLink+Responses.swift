@@ -30,7 +30,8 @@ extension PeerLink {
     if let complaint = peer.metadata.complaint(about: greeting)
       ?? peer.configuration.levels.objection(to: peerLevel)
     {
-      failed(link.url, complaint)
+      let isForeign: Bool = greeting.clusterID != peer.configuration.clusterID.rawValue
+      failed(link.url, complaint, isForeign ? .otherCluster : .other)
       return
     }
     do throws(RPCStatus) {
@@ -86,7 +87,7 @@ extension PeerLink {
 
   private func noteActive(_ greeting: Martletpb.PeerGreeting) {
     peer.traffic.opened()
-    peer.traffic.contact.withLock { $0.instance = greeting.instance }
+    peer.traffic.contact.withLock { ($0.instance, $0.handshakeFailure) = (greeting.instance, nil) }
     peer.traffic.copies.withLock { $0.streamOpened(to: greeting.instance) }
     peer.handlers.offered(peer.id, FeatureLevel(greeting.offeredLevel))
     peer.handlers.priority(peer.id, Int(clamping: greeting.leaderPriority))
@@ -96,17 +97,21 @@ extension PeerLink {
 
   func ended(_ status: RPCStatus, on link: LinkConnection) {
     guard link === connection else { return }
-    if status.code == .permissionDenied, status.message == PeerMetadata.removedText {
+    if status.code == .permissionDenied, status.kind == .callerRemoved {
       peer.handlers.selfRemoved(peer.id)
     }
-    if status == HolderRegistry.replaced { peer.handlers.selfIsReplaced() }
+    if status.kind == .callerReplaced { peer.handlers.selfIsReplaced() }
     let timeout = peer.configuration.keepaliveInterval + peer.configuration.keepaliveTimeout
-    if status == CopyDetector.rejection,
+    if status.kind == .callerIsCopy,
       copyVerdict.noteRejection(at: .now(), streamTimeout: timeout)
     {
       peer.handlers.selfIsCopy()
     }
-    failed(link.url, status.code == .unimplemented ? Self.etcdText : status.description)
+    failed(
+      link.url,
+      status.code == .unimplemented ? Self.etcdText : status.description,
+      status.kind == .otherCluster ? .otherCluster : .other
+    )
   }
 
   func writable(on link: LinkConnection) {

@@ -22,9 +22,6 @@ struct PeerMetadata: Sendable {
     ]
   }
 
-  /// The message with which all other members refuse a member that was removed.
-  static let removedText = "the member has been permanently removed from the cluster"
-
   /// Advice for members of different clusters. The usual cause is a flag that was wrong at the first
   /// start.
   private static let foundingText =
@@ -59,18 +56,18 @@ struct PeerMetadata: Sendable {
     guard cluster == own.clusterID.rawValue else {
       throw RPCStatus(
         .failedPrecondition,
-        "cluster ID mismatch: this member belongs to cluster \(own.clusterID). \(foundingText)"
+        "\(StatusKind.otherCluster.text): this member belongs to cluster \(own.clusterID). \(foundingText)"
       )
     }
     let caller = MemberID(from)
     // First: a copy of the cluster may have removed the caller's ID, and must not tell the original so.
     try own.holders.check(HolderRegistry.table(of: call, from: caller))
-    guard !isRemoved(caller) else { throw RPCStatus(.permissionDenied, removedText) }
+    guard !isRemoved(caller) else { throw RPCStatus(.permissionDenied, .callerRemoved) }
     guard to == own.memberID.rawValue, caller != own.memberID else {
       let hint = caller == own.memberID ? ". \(loopText)" : ""
       throw RPCStatus(
         .failedPrecondition,
-        "member ID mismatch: this member is \(own.memberID)\(hint)"
+        "\(StatusKind.otherMember.text): this member is \(own.memberID)\(hint)"
       )
     }
     try check(level(of: call), own)

@@ -268,7 +268,7 @@ package final class PeerTransport: Sendable {
 
   /// How often the round-trip time to each peer is measured, and its clock compared.
   private static let probeInterval = Duration.seconds(3)
-  private static let probeTimeout = TimeAmount.seconds(3)
+  static let probeTimeout = TimeAmount.seconds(3)
 
   /// Calls each peer that is connected.
   private func probe() async {

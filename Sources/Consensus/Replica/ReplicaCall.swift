@@ -1,5 +1,6 @@
 package import MartletBase
 package import MartletInternalProto
+import MartletMVCC
 package import MartletMembership
 package import MartletProto
 import MartletRaft
@@ -56,6 +57,17 @@ extension ReplicaCall {
 
   package static func diskFailure() -> Self where Response == String? {
     Self { $0.diskFailure }
+  }
+
+  /// The sizes that only the replica's thread may read.
+  package static func memory() -> Self where Response == Martletpb.MemoryReport {
+    Self {
+      Martletpb.MemoryReport(
+        keyIndexBytes: Int64($0.store.indexMemoryBytes),
+        memtableBytes: Int64($0.store.unflushedBytes),
+        logBytes: Int64($0.logPayloadBytes)
+      )
+    }
   }
 
   package static func checkpointAllLeases() -> Self where Response == LogIndex? {

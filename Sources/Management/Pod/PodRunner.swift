@@ -27,6 +27,7 @@ package actor PodRunner {
   private var tokens: [Int: (member: MemberID, text: String)] = [:]
   private var readFailures: FailureLog
   private var stepFailures: FailureLog
+  private var fenceFailures: FailureLog
 
   /// The time between two readings of the API by a pod that does not serve, by a leader, and by a follower.
   private static let waitingInterval: Duration = .seconds(1)
@@ -57,6 +58,7 @@ package actor PodRunner {
     )
     readFailures = FailureLog("cannot read the StatefulSet and its state", logger)
     stepFailures = FailureLog("a step of the pod has failed, and is retried", logger)
+    fenceFailures = FailureLog("failed to update the file FENCED on the volume; retrying", logger)
     try files.checkPlace()
     let probes = ProbeServer(generations: generations) { [member, publisher, keeper] in
       if await member.isReady(), !keeper.delaysReadiness { return nil }
@@ -155,15 +157,24 @@ package actor PodRunner {
     let action: PodAction = machine.step(seen, now: now)
     if action == .wait || state.isServing {
       let cause: String? = state.isRunning ? nil : readFailures.cause
-      publisher.publish(
+      var status: PodStatus =
         cause.map { PodStatus(.failed, "The pod cannot read its StatefulSet and state: \($0)") }
-          ?? machine.status(seen, now: now)
-      )
+        ?? machine.status(seen, now: now)
+      if let failure = fenceFailures.cause {
+        status.message += " The pod cannot write to its volume: \(failure)."
+      }
+      publisher.publish(status)
     }
     if let isFenced = machine.isFenced, isFenced != seen.volume.isFenced, action != .stop {
       // A full disk must not block the action.
-      try? await onDisk { try $0.setFenced(isFenced) }
+      do {
+        try await onDisk { try $0.setFenced(isFenced) }
+      } catch {
+        fenceFailures.note(error)
+      }
       servingVolume = nil
+    } else {
+      fenceFailures.clear()
     }
     try await perform(action, on: seen.volume, set, leader)
     return action

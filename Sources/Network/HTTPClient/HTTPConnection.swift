@@ -96,7 +96,7 @@ final class HTTPConnection: @unchecked Sendable {
     if isHTTP {
       do {
         try proxy.connect(to: server) { try exchange($0, body: [], limits) { _, _ in }.status }
-      } catch let failure as HTTPFailure where failure.description == Self.notHTTP.description {
+      } catch let failure as HTTPFailure where failure.isNotHTTP {
         throw HTTPFailure("the proxy does not speak HTTP")
       }
     } else {
@@ -234,7 +234,7 @@ final class HTTPConnection: @unchecked Sendable {
   // MARK: Errors
 
   private static let unexpectedData = HTTPFailure("the server sent unexpected data")
-  private static let notHTTP = HTTPFailure("the response is not valid HTTP")
+  private static let notHTTP = HTTPFailure("the response is not valid HTTP", isNotHTTP: true)
   private static let closedEarly = HTTPFailure(
     "the connection was closed before the end of the response"
   )

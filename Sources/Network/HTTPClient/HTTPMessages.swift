@@ -50,9 +50,12 @@ package struct HTTPFailure: Error, CustomStringConvertible {
   package let description: String
   /// Whether the request's `stallTimeout` has passed.
   package let isStall: Bool
+  /// Whether the server has responded in another protocol.
+  let isNotHTTP: Bool
 
-  package init(_ description: String, isStall: Bool = false) {
+  package init(_ description: String, isStall: Bool = false, isNotHTTP: Bool = false) {
     self.description = description
     self.isStall = isStall
+    self.isNotHTTP = isNotHTTP
   }
 }

@@ -1,10 +1,23 @@
+import MartletBase
 import MartletX509
 
 /// Why a certificate was rejected, in etcd's wording where it has one, and the remedy.
 struct CertificateRejection: Error, Hashable, CustomStringConvertible {
-  let reason: String
+  let fault: ConnectionFault
   /// Whether the chain is invalid for any purpose, at any time, although it leads to a trusted certificate.
-  var isDefect = false
+  let isDefect: Bool
+
+  init(
+    _ kind: ConnectionFault.Kind = .tls,
+    reason: String,
+    advice: String = "",
+    isDefect: Bool = false
+  ) {
+    fault = ConnectionFault(kind, reason, advice: advice)
+    self.isDefect = isDefect
+  }
+
+  var reason: String { fault.description }
   var description: String { reason }
 
   static let unreadable = CertificateRejection(reason: "a certificate cannot be read")
@@ -32,16 +45,18 @@ struct CertificateRejection: Error, Hashable, CustomStringConvertible {
     }
     let isOwn = certificate.issuer == certificate.subject
     return CertificateRejection(
+      .unknownAuthority,
       reason:
         "certificate signed by unknown authority: the certificate of \(certificate.subject) is signed "
-        + "by \(isOwn ? "itself" : certificate.issuer.description), which is not trusted; to trust it, "
-        + "add its certificate to \(names.authoritiesFile)"
+        + "by \(isOwn ? "itself" : certificate.issuer.description), which is not trusted",
+      advice: "to trust it, add its certificate to \(names.authoritiesFile)"
     )
   }
 
   /// A trusted authority has the issuer's name, but did not sign the certificate.
   static func namesake(_ certificate: Certificate) -> CertificateRejection {
     CertificateRejection(
+      .unknownAuthority,
       reason:
         "certificate signed by unknown authority: the certificate of \(certificate.subject) is signed "
         + "by \(certificate.issuer), but not with the key of the trusted CA of that name"

@@ -50,6 +50,8 @@ package struct ClientTLSNames: Hashable, Sendable {
   package var certificate = "a certificate and its key"
   /// Nil when it cannot be set.
   package var serverName: String?
+  /// The source of the settings, such as a configuration file, if the user may not be aware of it.
+  package var origin: String?
   /// Whether the user can choose a connection without TLS.
   package var canOmitTLS = true
   /// Whether the program is a client, for which a member's peer port is the wrong address.

@@ -1,3 +1,4 @@
+import MartletBase
 import NIOSSL
 
 /// Describes the TLS library's errors in plain words, without its source locations.
@@ -13,11 +14,11 @@ enum FailureText {
 
   /// Describes a failure of a connection to a server, and the remedy. `isCertificateShown` is
   /// whether the client has a certificate to present.
-  static func text(
+  static func fault(
     ofServer error: any Error,
     isCertificateShown: Bool,
     _ names: ClientTLSNames
-  ) -> String {
+  ) -> ConnectionFault {
     let own =
       isCertificateShown
       ? serverMeanings : serverMeanings.merging(withoutCertificate(names)) { $1 }
@@ -25,9 +26,13 @@ enum FailureText {
     if !names.canOmitTLS { meanings.merge(meaningsWithoutChoice) { $1 } }
     let words = words(error)
     let known = words.compactMap { meanings[$0] }
-    guard known.isEmpty else { return known.joined(separator: ", ") }
-    let reason = words.isEmpty ? "\(error)" : words.joined(separator: ", ")
-    return "TLS negotiation with the server failed: \(reason)"
+    let kind: ConnectionFault.Kind = words.compactMap { kinds[$0] }.first ?? .tls
+    let unknown: String = words.isEmpty ? "\(error)" : words.joined(separator: ", ")
+    let reason: String =
+      known.isEmpty
+      ? "TLS negotiation with the server failed: \(unknown)" : known.joined(separator: ", ")
+    let origin: String? = kind == .tls ? nil : names.origin.map { " (TLS was chosen by \($0))" }
+    return ConnectionFault(kind, reason + (origin ?? ""))
   }
 
   /// The library's error names, the root cause first.
@@ -42,6 +47,9 @@ enum FailureText {
   }
 
   private static let closed = "connection closed"
+  private static let kinds: [String: ConnectionFault.Kind] = [
+    closed: .closed, "wrong version number": .notTLS,
+  ]
 
   /// Explanations of the most common errors, for both clients and servers.
   private static let meanings = [
@@ -52,6 +60,8 @@ enum FailureText {
     "sslv3 alert unsupported certificate": refused, "tlsv1 alert decrypt error": refused,
     "sslv3 alert certificate expired": "the remote side reports that our certificate has expired",
     "sslv3 alert certificate revoked": "the remote side reports that our certificate is revoked",
+    "sslv3 alert illegal parameter":
+      "the remote side rejected our handshake, as it does if the keyUsage of our certificate lacks digitalSignature; its log may give the reason",
     "http request": "plain HTTP request on a TLS port; use https://",
     "wrong version number": "the remote side does not use TLS",
     "peer did not return a certificate": "the client presented no certificate, but one is required",

@@ -1,3 +1,4 @@
+import MartletBase
 import NIOCore
 import NIOSSL
 import NIOTLS
@@ -11,7 +12,7 @@ import Darwin
 #endif
 
 /// Follows a client's TLS handler in the pipeline until the server's first bytes arrive, and
-/// converts errors until then to a descriptive `TLSError`. In TLS 1.3, a server rejects a client
+/// converts errors until then to a `ConnectionFault`. In TLS 1.3, a server rejects a client
 /// only after the handshake. Confined to the event loop.
 final class ServerRejectionHandler: ChannelInboundHandler, RemovableChannelHandler {
   typealias InboundIn = ByteBuffer
@@ -52,12 +53,12 @@ final class ServerRejectionHandler: ChannelInboundHandler, RemovableChannelHandl
       context.fireErrorCaught(error)
       return
     }
-    var reason =
-      verdict.trouble?.reason
-      ?? FailureText.text(ofServer: error, isCertificateShown: isCertificateShown, names)
+    var fault: ConnectionFault =
+      verdict.trouble?.fault
+      ?? FailureText.fault(ofServer: error, isCertificateShown: isCertificateShown, names)
     if verdict.trouble == nil, let expiry, expiry < WallClock.seconds() {
-      reason += "; our certificate expired at \(WallClock.text(expiry))"
+      fault.reason += "; our certificate expired at \(WallClock.text(expiry))"
     }
-    context.fireErrorCaught(TLSError.failed(reason))
+    context.fireErrorCaught(fault)
   }
 }

@@ -42,9 +42,8 @@ enum Greeting {
       """
   }
 
-  /// The advice after a failed start, if there is one.
-  static func remedy(for failure: String, isManaged: Bool) -> String? {
-    guard failure.hasSuffix("Address already in use") else { return nil }
+  /// The advice after a start that could not bind an address.
+  static func listeningAdvice(isManaged: Bool) -> String {
     let flags =
       isManaged
       ? "--client-port and --peer-port"

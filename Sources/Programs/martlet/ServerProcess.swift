@@ -17,6 +17,7 @@ enum ServerProcess {
     var reason: String
     /// Whether the cluster has removed the member.
     var isRemoval: Bool
+    var cannotListen: Bool = false
   }
 
   /// For a data directory that an earlier run has marked as a copy. The systemd unit does not restart after it.
@@ -57,8 +58,9 @@ enum ServerProcess {
       }
       guard let failure else { return 0 }
       if !settings.outputs.contains(.standardError) { printError("martlet: \(failure.reason)") }
-      let remedy = Greeting.remedy(for: failure.reason, isManaged: resolved.source.managed != nil)
-      if isInteractive, let remedy { printError(remedy) }
+      if isInteractive, failure.cannotListen {
+        printError(Greeting.listeningAdvice(isManaged: resolved.source.managed != nil))
+      }
       if isKnownCopy, !resolved.source.forceNewCluster { return knownCopyExitCode }
       return failure.isRemoval ? 0 : 1
     } catch {
@@ -122,7 +124,8 @@ enum ServerProcess {
     } catch {
       if case .removed? = error as? StartError { return removal("\(error)", logger) }
       logger.critical("the member cannot start", metadata: ["error": .string("\(error)")])
-      return Failure(reason: "\(error)", isRemoval: false)
+      let cannotListen: Bool = if case .listen? = error as? StartError { true } else { false }
+      return Failure(reason: "\(error)", isRemoval: false, cannotListen: cannotListen)
     }
     do {
       try loaded.changedSettings?.write()

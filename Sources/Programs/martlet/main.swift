@@ -1,4 +1,6 @@
+import CMartletCrashReport
 import Glibc
+import MartletBase
 import MartletEnrollment
 import MartletFlags
 import MartletGRPCProxy
@@ -63,6 +65,7 @@ func run(_ arguments: [String]) async -> Int32 {
   }
 }
 
+martlet_report_crashes("martlet", Release.martlet)
 // A top-level `await` would park this thread in `dispatch_main`, on which valgrind crashes.
 let arguments: [String] = ProcessArguments.texts
 Task.detached { [arguments] in exit(await run(arguments)) }

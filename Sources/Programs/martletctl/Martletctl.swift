@@ -1,5 +1,7 @@
+import CMartletCrashReport
 import FoundationEssentials
 import Glibc
+import MartletBase
 import MartletCredentials
 import MartletFlags
 
@@ -7,6 +9,7 @@ import MartletFlags
 @main
 struct Martletctl {
   static func main() async {
+    martlet_report_crashes("martletctl", Release.martlet)
     signal(SIGPIPE, SIG_IGN)
     // The arguments are read as bytes, because they may contain invalid UTF-8.
     let words = ProcessArguments.map { RawText.text($0) }

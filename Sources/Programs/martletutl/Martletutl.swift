@@ -1,5 +1,7 @@
 import ArgumentParser
+import CMartletCrashReport
 import Glibc
+import MartletBase
 import MartletFlags
 import MartletMemberFiles
 import MartletTerminal
@@ -32,6 +34,7 @@ struct Martletutl: ParsableCommand {
   private static let badArgumentsCode: Int32 = 128
 
   static func main() {
+    martlet_report_crashes("martletutl", Release.martlet)
     var command: any ParsableCommand
     let timeout: Duration?
     do {

@@ -74,7 +74,7 @@ struct HashKVCommand: ParsableCommand {
     let store = try source.open(beside: format)
     if store.unappliedCount > 0 {
       Output.note(
-        "note: \(store.unappliedCount) requests in the log are not in the store yet and were not hashed"
+        "note: the latest writes were not hashed, because they are only in the log (requests: \(store.unappliedCount)); a start and a clean stop add them to the store"
       )
     }
     let found = try OfflineHash(of: store, revision: rev)
@@ -100,7 +100,7 @@ struct VersionCommand: ParsableCommand {
   func run() {
     print("etcdutl version: \(Release.etcdCompatible)")
     print("API version: \(Release.api)")
-    print("martletutl version: \(Release.martlet)")
+    print("martletutl version: \(Release.martlet)\(BuildCommit.versionSuffix)")
   }
 }
 

@@ -1,4 +1,5 @@
 import Logging
+import MartletBase
 import MartletDiscovery
 import MartletRPC
 import MartletSockets
@@ -80,7 +81,7 @@ struct EndpointDiscovery {
     defer { timer.cancel() }
     var reason: String?
     do { try await outcome.futureResult.get() } catch {
-      reason = ConnectionErrorText.text(of: error)
+      reason = ConnectionFault(error).description
     }
     connected.whenSuccess { $0.close(promise: nil) }
     return reason

@@ -1,4 +1,5 @@
 import Logging
+import MartletBase
 import MartletEvents
 import MartletRPC
 import MartletSockets
@@ -175,7 +176,7 @@ final class TCPGateway: Sendable {
         RelayHandler.join(client.value, upstream.value)
       case .failure(let error):
         if error.isShortageHere {
-          self.refusals.note(ConnectionErrorText.text(of: error))
+          self.refusals.note(ConnectionFault(error).description)
         } else {
           self.noteFailed(index, error)
         }
@@ -193,7 +194,7 @@ final class TCPGateway: Sendable {
       metadata: [
         "address": "\(configuration.endpoints[index])",
         "interval": "\(configuration.retryDelay)",
-        "error": "\(ConnectionErrorText.text(of: error))",
+        "error": "\(ConnectionFault(error))",
       ]
     )
   }

@@ -52,7 +52,7 @@ extension CommandOutcome<LoadedConfiguration> {
     """
     etcd Version: \(Version.etcdCompatible)
     martlet Version: \(Version.martlet)
-    API Version: \(Release.api)
+    API Version: \(Release.api)\(BuildCommit.versionSuffix)
     """
   }
 }
@@ -88,7 +88,7 @@ extension FlagTable {
     do {
       return try FlagParser(.go, flags: definitions).parse(arguments)
     } catch {
-      let isAddress = [" --port", " --host"].contains(where: error.description.hasSuffix)
+      let isAddress = ["port", "host"].contains(error.unknownName)
       let meant = isAddress ? "listen-client-urls" : error.suggestion
       throw .usage(error.description + (meant.map { ". Did you mean --\($0)?" } ?? ""))
     }

@@ -12,11 +12,14 @@ import MartletTelemetry
 import MartletThreads
 
 extension MemberRuntime {
+  /// For the log and the metrics. Each report makes its own check.
+  private static let handshakeCheckInterval: Duration = .seconds(60)
+
   /// Starts all background jobs of the member. Each runs until its task is cancelled.
   func startJobs(
     _ source: ServerConfiguration,
     adding others: [BackgroundJobs.Job] = [],
-    v2Maintenance: @escaping BackgroundJobs.Job
+    whenReady: @escaping BackgroundJobs.Job
   ) {
     let storeChecker = StoreChecker(local, hasher: hasher)
     var all: [BackgroundJobs.Job] = [
@@ -32,11 +35,16 @@ extension MemberRuntime {
       member.bookkeeper.run,
       { [member] in await member.founderCheck.run(member.local) },
       settings.run,
-      v2Maintenance,
+      whenReady,
     ]
     if let tls { all.append { await tls.watchFiles() } }
     if let formerTLS { all.append { await formerTLS.watchFiles() } }
     if let peerTLS { all.append { await peerTLS.watchFiles() } }
+    if peerTLS != nil {
+      all.append { [peers = local.peers] in
+        while await Task.pause(for: Self.handshakeCheckInterval) { await peers.checkHandshakes() }
+      }
+    }
     if let revocations { all.append(revocations.run) }
     if let registrar = context.registrar { all.append(registrar.keeper.run) }
     if let publisher = FlagPublisher(local, source) { all.append(publisher.run) }
@@ -48,8 +56,8 @@ extension MemberRuntime {
           // Learners reject most requests, and read replicas may be distant or slow.
           let listed = status.memberList.voters.flatMap { $0.id == id ? urls : $0.clientURLs }
           return source.managed?.endpoints(among: listed) ?? listed
-        } isRevoked: { serial in
-          status.credentials.certificates.contains { $0.serial == serial && $0.revoked != 0 }
+        } isRevoked: {
+          status.credentials.requiresReplacement(of: $0, canRecord: status.role.mayPropose)
         }
       }
     }

@@ -45,7 +45,8 @@ extension MemberRuntime {
     _ configuration: ResolvedConfiguration,
     levelControl: LogLevelControl?
   ) async throws -> (server: RPCServer, bound: ClientListeners.Bound) {
-    let endpoints = makeEndpoints(levelControl)
+    let process = ProcessReporter(context, loops)
+    let endpoints = makeEndpoints(levelControl, process)
     let (server, v2) = makeServer(on: group, configuration, endpoints)
     let observations = try CallObservationFactory(
       configuration.source,
@@ -59,6 +60,7 @@ extension MemberRuntime {
       configuration,
       directory: member.directory,
       certificates: certificateExpiry,
+      process: process,
       relocation: relocation,
       place: member.place,
       safeguards: configuration.oldAccess == nil
@@ -118,10 +120,12 @@ extension MemberRuntime {
         PeerSearch(local, configuration, tls: peerTLS, renewer: renewer).run,
       ]
       if let standby = context.standby { jobs.append(standby.run) }
-      startJobs(configuration.source, adding: jobs) {
+      startJobs(configuration.source, adding: jobs) { [fatal = member.fatal] in
         guard await isReady.wait() else { return }
+        async let recording: Void = process.crashes.run(fatal)
         await v2TakeOver.run()
         await v2.run()
+        await recording
       }
       let bound = try await listen(listeners, configuration)
       local.status.integrity.endRepair()
@@ -135,7 +139,10 @@ extension MemberRuntime {
     }
   }
 
-  private func makeEndpoints(_ levelControl: LogLevelControl?) -> OperatorEndpoints {
+  private func makeEndpoints(
+    _ levelControl: LogLevelControl?,
+    _ process: ProcessReporter
+  ) -> OperatorEndpoints {
     OperatorEndpoints(
       member: local,
       standby: context.standby,
@@ -144,6 +151,7 @@ extension MemberRuntime {
         collector: MemberCollector(
           member: context,
           loops: loops,
+          process: process,
           certificates: certificateExpiry,
           settings: settings
         ),

@@ -40,7 +40,7 @@ extension RunningMember {
       isRemoved: { status.memberList.isRemoved($0) },
       selfRemoved: { _ in
         mailbox.post(.call(ReplicaCall.confirmOwnRemoval().responding { _ in }))
-        fatal.fail("\(StartError.removed)")
+        fatal.fail("\(StartError.removed)", isRemoval: true)
       }
     )
     handlers.clockDrifts = { peer, drift in

@@ -138,7 +138,7 @@ package final class RunningMember: Sendable {
           if case .diskFull(let isFull) = $0 { quota.note(isDiskFull: isFull) }
           bookkeeper.note($0, hasLeader: status.hasLeader)
         },
-        fatal: { fatal.fail($0) }
+        fatal: fatal
       ),
       logWriter: LogWriter(log: log, in: opened.directory, metrics: metrics) {
         inbox.process(.log($0))
@@ -177,8 +177,7 @@ package final class RunningMember: Sendable {
 
   /// See `EmbeddedMember.isRemoved`.
   package var isRemoved: Bool {
-    local.status.memberList.isRemoved(local.memberID)
-      || fatal.reason == StartError.removed.description
+    local.status.memberList.isRemoved(local.memberID) || fatal.isRemoval
   }
 
   /// Closes the connections to the peers, which ends all calls to them and all snapshot transfers.
@@ -198,7 +197,11 @@ package final class RunningMember: Sendable {
     local.replica.stop()
     if base.damage.error?.isDamage == true, base.indexBytes > 0 {
       // Otherwise the next start would read only the index, and accept writes until the scrub finds the damage again.
-      try? StateFile.verifyAtStart.set(true, in: directory.path)
+      do {
+        try StateFile.verifyAtStart.set(true, in: directory.path)
+      } catch {
+        local.tasks.note("marking the store for verification", "\(error)")
+      }
     }
     base.close()
     directory.close()

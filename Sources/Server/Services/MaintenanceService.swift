@@ -53,7 +53,7 @@ final class StoreMaintenanceService: MaintenanceService {
     response.raftTerm = replica.term.rawValue
     response.raftAppliedIndex = replica.applied.rawValue
     if replica.leader == .none, shared.status.role.expectsLeader {
-      response.errors = [RequestError.noLeader.codeAndText.1]
+      response.errors = [RequestError.noLeader.description]
     }
     response.errors += shared.status.alarms.alarms.map(\.text)
     call.respond(with: response)

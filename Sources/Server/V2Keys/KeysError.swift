@@ -85,7 +85,7 @@ struct KeysError: Error, Hashable, Sendable {
     self.init(.raftInternal, error.status.message)
     mayBeDone = error.mayHaveBeenProcessed && !Self.refusals.contains(error.code)
     isResourceExhausted = error.code == .resourceExhausted
-    isOverLimit = error.status.message.hasPrefix("etcdserver: limit exceeded")
+    isOverLimit = error.status.kind?.isOverLimit == true
   }
 
   /// For a request that an interceptor has rejected.

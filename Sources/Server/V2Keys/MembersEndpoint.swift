@@ -120,10 +120,10 @@ struct MembersEndpoint: Sendable {
         throw host.isRemoved(id)
           ? APIError(410, "Member permanently removed: \(name)") : missing(name)
       }
-      if error.status.message.contains("Peer URLs already exists") {
+      if error.status.kind == .peerURLExists {
         throw APIError(409, "membership: peerURL exists")
       }
-      if error.status.message.contains("member ID already exist") {
+      if error.status.kind == .memberExists {
         throw APIError(409, "membership: ID exists")
       }
       throw APIError(error.code == .invalidArgument ? 400 : 500, error.status.message)

@@ -31,7 +31,7 @@ extension StartFacts {
     return record.step.next == nil ? nil : .continueRepair
   }
 
-  /// A leader has all the data, so damaged files may make room for new ones.
+  /// A leader has all the data, so damaged files may be deleted to free space for new ones.
   private func freeSpace(
     for record: RepairRecord,
     _ owner: LogMetadata

@@ -25,6 +25,16 @@ final class KeyTable {
   /// Open addressing with linear probing: positions in `entries`, or `none`.
   private var buckets = [UInt32](repeating: KeyTable.none, count: 16)
   private(set) var count = 0
+  /// The sum of the keys' lengths.
+  private var keyBytes: Int = 0
+
+  /// malloc's header and padding, on average.
+  private static let allocationOverheadBytes: Int = 16
+
+  var memoryBytes: Int {
+    keyBytes + count * Self.allocationOverheadBytes + entries.count * MemoryLayout<Entry>.stride
+      + buckets.count * MemoryLayout<UInt32>.stride
+  }
 
   deinit {
     for entry in entries { free(entry.bytes) }
@@ -78,6 +88,7 @@ final class KeyTable {
     record.keyCount += 1
     insertBucket(index, hash)
     count += 1
+    keyBytes += key.count
   }
 
   private func add(_ entry: Entry) -> UInt32 {
@@ -127,6 +138,7 @@ final class KeyTable {
     entries[Int(index)].next = firstFree
     firstFree = index
     count -= 1
+    keyBytes -= Int(entries[Int(index)].length)
     let mask = buckets.count - 1
     var gap = position
     var next = (gap + 1) & mask

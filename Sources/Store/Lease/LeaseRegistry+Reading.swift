@@ -29,6 +29,9 @@ package struct LeaseTimes: Equatable, Sendable {
 
 // These functions may be called on any thread.
 extension LeaseRegistry {
+  /// About how much memory the leases and their keys take.
+  package var memoryBytes: Int { withState { $0.memoryBytes } }
+
   /// Renews a lease, so that it has its granted time to live from `now` on.
   package func renew(_ lease: LeaseID, now: UInt64) -> LeaseRenewal {
     withState { state in

@@ -28,6 +28,11 @@ struct LeaseState {
 
   var count: Int { slotOf.count }
 
+  var memoryBytes: Int {
+    slots.count * MemoryLayout<LeaseRecord>.stride + slotOf.capacity
+      * MemoryLayout<(LeaseID, UInt32)>.stride + keys.memoryBytes
+  }
+
   func slot(of lease: LeaseID) -> UInt32? { slotOf[lease] }
 
   subscript(slot: UInt32) -> LeaseRecord {

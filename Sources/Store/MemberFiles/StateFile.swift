@@ -11,6 +11,7 @@ package enum StateFile: String, CaseIterable, Sendable {
   case repair = "member/REPAIR"
   case repairHistory = "member/REPAIR-HISTORY"
   case scrub = "member/SCRUB"
+  case crashes = "member/CRASHES"
   case diverged = "member/DIVERGED"
   case standby = "member/STANDBY"
   case etcd = "member/ETCD"

@@ -1,10 +1,13 @@
 /// Why a command line is invalid.
 package struct FlagError: Error, Hashable, CustomStringConvertible {
   package let description: String
+  /// The name of the flag, if the error is that there is none of that name.
+  package let unknownName: String?
   /// For an unknown flag, the name of the flag that was probably meant.
   package let suggestion: String?
 
-  package init(_ description: String, suggestion: String? = nil) {
+  package init(_ description: String, unknownName: String? = nil, suggestion: String? = nil) {
+    self.unknownName = unknownName
     self.description = description
     self.suggestion = suggestion
   }
@@ -112,7 +115,7 @@ package struct FlagParser: Sendable {
     if syntax == .pflag, name == "help" { return values.set("help", "true") }
     guard let flag = flag(name) else {
       let nearest = NearestName.find(String(name), among: flags.map(\.name))
-      throw FlagError("unknown flag: --\(name)", suggestion: nearest)
+      throw FlagError("unknown flag: --\(name)", unknownName: String(name), suggestion: nearest)
     }
     let attached = body.count > name.count ? body.dropFirst(name.count + 1) : nil
     try take(flag, attached, &rest, &values, label: "--\(name)")

@@ -4,6 +4,7 @@ import Synchronization
 package final class FailureLatch: Sendable {
   private struct State {
     var reason: String?
+    var isRemoval: Bool = false
     var waiters: [UInt64: CheckedContinuation<String?, Never>] = [:]
     var nextWaiter: UInt64 = 0
   }
@@ -15,10 +16,13 @@ package final class FailureLatch: Sendable {
   /// Why the member cannot go on; nil while it can.
   package var reason: String? { state.withLock { $0.reason } }
 
-  package func fail(_ reason: String) {
+  /// Whether that reason is the member's removal from its cluster.
+  package var isRemoval: Bool { state.withLock { $0.isRemoval } }
+
+  package func fail(_ reason: String, isRemoval: Bool = false) {
     let waiters = state.withLock { state -> [CheckedContinuation<String?, Never>] in
       guard state.reason == nil else { return [] }
-      state.reason = reason
+      (state.reason, state.isRemoval) = (reason, isRemoval)
       defer { state.waiters.removeAll() }
       return Array(state.waiters.values)
     }

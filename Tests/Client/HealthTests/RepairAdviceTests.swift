@@ -1,4 +1,5 @@
 import MartletProto
+import MartletRPC
 import Testing
 
 @testable import MartletHealth
@@ -8,7 +9,7 @@ import Testing
   func aSilentMemberMayBeReceivingASnapshot(failure: String, waits: Bool) {
     let view = ClusterView("a", "b", "c") {
       $0.stop(2)
-      $0.members[2].failure = failure
+      $0.members[2].fault = Martletpb.ObservedMember(failure: failure).fault
       $0.members[0].report?.operations = [.init(kind: "snapshot for a member")]
     }
     #expect(Assessment(view).text().contains("a is sending a snapshot") == waits)
@@ -39,7 +40,7 @@ import Testing
   @Test func aDelayedRepairIsNotReportedAsAStoppedMember() {
     let endpoints = [
       EndpointResult("10.0.0.1:2379", .view(ClusterView("a", "b", "c") { $0.stop(2) })),
-      EndpointResult("10.0.0.3:2379", .withheld(ClusterSurvey.repairingReason)),
+      EndpointResult("10.0.0.3:2379", .repairing),
     ]
     let assessment = Assessment(endpoints, now: testTime)
     #expect(

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletClient
 import MartletProto
 import Testing
@@ -93,7 +94,7 @@ import Testing
       [],
       three {
         $0.stop(1)
-        $0.members[1].failure = "certificate has expired"
+        $0.members[1].fault = .init(.tls, "certificate has expired")
       }
     ),
     Row(
@@ -267,7 +268,7 @@ import Testing
   }
 
   @Test func verdictsWithoutAView() {
-    let down = EndpointResult("x:1", .unreachable("connection refused"))
+    let down = EndpointResult("x:1", .unreachable(.init(.other, "connection refused")))
     let rows: [([EndpointResult], String, Bool?)] = [
       ([down], "Unreachable: cannot connect to x:1", nil),
       ([down, down], "Unreachable: cannot connect to any of the 2 endpoints", nil),
@@ -285,7 +286,7 @@ import Testing
   }
 
   @Test func aClientWithoutCredentialsIsToldWhereToGetThem() {
-    let closed = EndpointResult("x:1", .unreachable("if it requires TLS, use https://"))
+    let closed = EndpointResult("x:1", .unreachable(.init(.closed, "closed")))
     let commands = Assessment([closed], now: testTime).commands
     #expect(commands == ["martlet admin-config --data-dir DIRECTORY"])
   }

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletProto
 
 @testable import MartletHealth
@@ -33,7 +34,9 @@ extension ClusterView {
   mutating func stop(_ indices: Int..., as state: MemberHealth.State = .down) {
     for index in indices {
       (members[index].state, members[index].report, members[index].version) = (state, nil, "")
-      (members[index].failure, members[index].downSeconds) = ("connection refused", 250)
+      (members[index].fault, members[index].downSeconds) = (
+        .init(.other, "connection refused"), 250
+      )
     }
   }
 

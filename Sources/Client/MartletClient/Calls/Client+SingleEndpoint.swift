@@ -60,7 +60,7 @@ extension Client {
 
 extension ClientError {
   /// Whether a member rejected the call because it is starting or under repair.
-  package var isNotReady: Bool { code == .unavailable && message == RPCStatus.notExecuted.message }
+  package var isNotReady: Bool { code == .unavailable && kind == .notExecuted }
 
   /// Whether a cluster without a quorum may cause this error.
   package var mayBeLackOfQuorum: Bool {

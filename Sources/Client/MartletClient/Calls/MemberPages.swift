@@ -1,3 +1,4 @@
+import MartletBase
 import MartletRPC
 import MartletTLS
 import NIOCore
@@ -36,7 +37,7 @@ package final class MemberPages: Sendable {
     } catch {
       throw ClientError(
         .unavailable,
-        ConnectionErrorText.text(of: error),
+        ConnectionFault(error).description,
         outcome: .notDone,
         endpoint: endpoint
       )

@@ -1,6 +1,8 @@
+import MartletRPC
+
 extension ClientError {
   /// Whether the user's rate limit has rejected the request. Unlike other limits, it admits the same request later.
-  package var isOverRate: Bool { isLimitExceeded && message.hasSuffix(" per second") }
+  package var isOverRate: Bool { code == .other && kind == .rateExceeded }
 }
 
 /// Repeats `body` for as long as the user's rate limit rejects it, or until the task is cancelled.

@@ -70,7 +70,7 @@ public struct ClusterCredentials: Sendable {
       }
     } catch {
       // The server appends advice to etcd's text, which the table of messages then misses.
-      guard error.message.hasPrefix("etcdserver: user name not found") else { throw error }
+      guard error.code == .userNotFound else { throw error }
       throw ClientError(
         .userNotFound,
         error.message,

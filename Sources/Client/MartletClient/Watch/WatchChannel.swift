@@ -167,7 +167,7 @@ extension CallScope {
       if refusal.code == .permissionDenied, isTokenDoubted {
         isTokenDoubted = false
         throw RPCError(
-          RPCStatus(.unauthenticated, "etcdserver: invalid auth token"),
+          RPCStatus(.unauthenticated, .invalidAuthToken),
           mayHaveBeenProcessed: false
         )
       }

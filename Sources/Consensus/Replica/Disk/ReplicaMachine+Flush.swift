@@ -69,7 +69,7 @@ extension ReplicaMachine {
 
   // MARK: Log retention
 
-  /// The memory that the payloads of log entries take: for tests.
+  /// The memory that the payloads of log entries take.
   package var logPayloadBytes: Int { raft.payloadBytes }
 
   /// Notes that `count` entries were applied, and drops from memory those that are not needed.

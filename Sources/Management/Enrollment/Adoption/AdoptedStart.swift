@@ -65,7 +65,9 @@ struct AdoptedStart: Sendable {
       }
       var next: Martletpb.AuthorityState = own.state
       next.epoch += 1
-      try? await log.commit(.init(replacing: recorded, with: next))
+      await member.tasks.attempt("recording the authorities") {
+        try await log.commit(.init(replacing: recorded, with: next))
+      }
       return "recording the certificate authorities"
     }
     if let id = adoption.tokenID, !log.table.isRevoked(token: id) {
@@ -129,7 +131,9 @@ struct AdoptedStart: Sendable {
     guard await member.waitUntilUpToDate() else { return "catching up with the leader" }
     let urls: [String] = configuration.advertisePeerURLs.map(\.description)
     if member.status.memberList[member.memberID]?.peerURLs != urls {
-      try? await member.change(MembershipChange(.update(peerURLs: urls), member.memberID))
+      await member.tasks.attempt("updating the peer URL") {
+        try await member.change(MembershipChange(.update(peerURLs: urls), member.memberID))
+      }
       return "updating the peer URL in the member list"
     }
     guard await member.enableAuthentication() else { return "enabling authentication" }

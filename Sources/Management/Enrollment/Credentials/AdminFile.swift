@@ -72,8 +72,11 @@ struct AdminFile {
     if config.settings != existing.settings || isOutdated { try write(config) }
   }
 
-  /// See `ManagedCertificates.renewAdminConfig`. Also replaces a certificate whose serial number is revoked.
-  func renew(now: Int, isRevoked: (String) -> Bool = { _ in false }) throws -> Certificate? {
+  /// See `ManagedCertificates.renewAdminConfig`. Also replaces a revoked certificate.
+  func renew(
+    now: Int,
+    isRevoked: (CertificateSummary) -> Bool = { _ in false }
+  ) throws -> Certificate? {
     var certificate: Certificate?
     try update { config in
       let previous = config.identity?.summary
@@ -82,7 +85,7 @@ struct AdminFile {
       certificate = Certificate(
         summary: summary,
         isNew: summary != previous,
-        replacesRevoked: summary != previous && isRevoked(previous?.serial ?? "")
+        replacesRevoked: summary != previous && previous.map(isRevoked) == true
       )
     }
     return certificate
@@ -167,7 +170,7 @@ struct AdminFile {
   private func refresh(
     _ config: inout AdminConfig,
     now: Int,
-    isRevoked: (String) -> Bool
+    isRevoked: (CertificateSummary) -> Bool
   ) throws(TLSError) {
     let state = authorities.state
     var document = PEMDocument(config["cacert"])
@@ -179,7 +182,7 @@ struct AdminFile {
     let authority = authorities.keys(of: state.active)?.client
     let generation = current.flatMap { state.generation(named: $0.issuer) }?.number ?? 0
     let isNeeded =
-      current.map { isRevoked($0.serial) || $0.needsRenewal(validity: Self.validity, now: now) }
+      current.map { isRevoked($0) || $0.needsRenewal(validity: Self.validity, now: now) }
       ?? true
     if isNeeded || generation < state.active {
       guard let authority else {

@@ -179,10 +179,10 @@ package final class CertificateRenewer: Sendable {
   func checkFiles() { writer.post(()) }
 
   /// The background job. `memberURLs` returns the client URLs for the administrator's file, and `isRevoked` judges
-  /// the serial number of its certificate.
+  /// its certificate.
   package func run(
     memberURLs: @escaping @Sendable () -> [String],
-    isRevoked: @escaping @Sendable (String) -> Bool
+    isRevoked: @escaping @Sendable (CertificateSummary) -> Bool
   ) async {
     async let writing: Void = WorkerThread.run(name: "martlet-certs", closing: writer) {
       // Only changes are written, so that a member with an outdated list does not keep undoing the updates of
@@ -203,7 +203,8 @@ package final class CertificateRenewer: Sendable {
     var seen: [String] = []
     repeat {
       let urls = memberURLs()
-      if !renew(now: WallClock.seconds()), urls != seen { checkFiles() }
+      let isDue: Bool = urls != seen || administrator.map { isRevoked($0.summary) } == true
+      if !renew(now: WallClock.seconds()), isDue { checkFiles() }
       seen = urls
     } while await Task.pause(for: Self.checkInterval)
     await writing
@@ -220,7 +221,7 @@ package final class CertificateRenewer: Sendable {
     }
   }
 
-  private func renewAdminConfig(_ isRevoked: (String) -> Bool) {
+  private func renewAdminConfig(_ isRevoked: (CertificateSummary) -> Bool) {
     attempt("failed to renew the administrator's certificate") {
       let file = try certificates.adminFile(authorities)
       let found = try file?.renew(now: WallClock.seconds(), isRevoked: isRevoked)

@@ -99,10 +99,11 @@ package final class CredentialKeeper: Sendable {
     follow()
     await fetchIfNeeded()
     guard member.status.role.mayPropose, member.status.featureLevel >= .safeguards else { return }
-    try? await recordAuthorities()
-    try? await reportProgress()
-    try? await activate(epochAge: epochAge)
-    try? await log.recordDiscoveries()
+    let tasks: FailingTasks = member.tasks
+    await tasks.attempt("recording the authorities") { try await recordAuthorities() }
+    await tasks.attempt("reporting the progress of a rotation") { try await reportProgress() }
+    await tasks.attempt("activating the new authorities") { try await activate(epochAge: epochAge) }
+    await tasks.attempt("recording client certificates") { try await log.recordDiscoveries() }
   }
 
   /// Makes the table match this member's files where it is behind them: after an upgrade, `martlet init` or a restore.

@@ -1,5 +1,5 @@
 import Logging
-import MartletInternalProto
+package import MartletInternalProto
 package import MartletMember
 import MartletProto
 import MartletReplica
@@ -49,5 +49,17 @@ extension Revocations {
       authority: certificate.issuer,
       issued: Int64(certificate.issued)
     )
+  }
+}
+
+extension Martletpb.CredentialTable {
+  /// Whether a member must replace this certificate in its administrator's file. A standby cannot record its certificates, so
+  /// they are revoked with their user, and a replacement is valid only if it is issued after that revocation.
+  package func requiresReplacement(of certificate: CertificateSummary, canRecord: Bool) -> Bool {
+    if canRecord {
+      return certificates.contains { $0.serial == certificate.serial && $0.revoked != 0 }
+    }
+    let revoked: Int64 = users.first { $0.user == certificate.commonName }?.time ?? 0
+    return WallClock.seconds() > revoked && Revocations(self).contains(certificate)
   }
 }

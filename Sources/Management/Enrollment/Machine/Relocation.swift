@@ -109,8 +109,9 @@ package final class Relocation: Sendable {
           metadata: fields
         )
       case .update(let text):
-        // A failure is retried in the next round.
-        try? await member.change(MembershipChange(.update(peerURLs: [text]), id))
+        await member.tasks.attempt("updating the peer URL") {
+          try await member.change(MembershipChange(.update(peerURLs: [text]), id))
+        }
       case .pending:
         break
       }

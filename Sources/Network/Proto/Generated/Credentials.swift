@@ -285,7 +285,7 @@ extension Martletpb.TokenRecord {
     @inlinable public init(raw: UnsafePointer<Martletpb__TokenRecord>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(194)
+      martlet_message_at(196)
     }
 
     /// The ID of the token, and of the member that it admits.
@@ -378,7 +378,7 @@ extension Martletpb.ListCertificatesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListCertificatesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(138)
+      martlet_message_at(139)
     }
   }
 }
@@ -433,7 +433,7 @@ extension Martletpb.ListCertificatesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListCertificatesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(139)
+      martlet_message_at(140)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -491,7 +491,7 @@ extension Martletpb.ListTokensRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListTokensRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(144)
+      martlet_message_at(145)
     }
   }
 }
@@ -546,7 +546,7 @@ extension Martletpb.ListTokensResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListTokensResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(145)
+      martlet_message_at(146)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -634,7 +634,7 @@ extension Martletpb.RevokeRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevokeRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(171)
+      martlet_message_at(173)
     }
 
     /// A certificate's serial number in lowercase hexadecimal, or at least its first 8 digits.
@@ -740,7 +740,7 @@ extension Martletpb.RevokeResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevokeResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(172)
+      martlet_message_at(174)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -964,7 +964,7 @@ extension Martletpb.RecoveryKey {
     @inlinable public init(raw: UnsafePointer<Martletpb__RecoveryKey>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(164)
+      martlet_message_at(166)
     }
 
     /// An X25519 public key for HPKE (RFC 9180).
@@ -1471,7 +1471,7 @@ extension Martletpb.RotateAuthoritiesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RotateAuthoritiesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(173)
+      martlet_message_at(175)
     }
 
     /// Whether the rotation responds to a theft. If set, unresponsive members are excluded, the recovery key is discarded,
@@ -1555,7 +1555,7 @@ extension Martletpb.RotateAuthoritiesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RotateAuthoritiesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(174)
+      martlet_message_at(176)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1635,7 +1635,7 @@ extension Martletpb.RetireAuthoritiesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RetireAuthoritiesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(167)
+      martlet_message_at(169)
     }
 
     /// Whether to proceed with only a quorum. Unresponsive members are excluded.
@@ -1700,7 +1700,7 @@ extension Martletpb.RetireAuthoritiesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RetireAuthoritiesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(168)
+      martlet_message_at(170)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1773,7 +1773,7 @@ extension Martletpb.SetRecoveryKeyRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetRecoveryKeyRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(182)
+      martlet_message_at(184)
     }
 
     /// An X25519 public key. If empty, later backups omit the authorities' private keys.
@@ -1830,7 +1830,7 @@ extension Martletpb.SetRecoveryKeyResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetRecoveryKeyResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(183)
+      martlet_message_at(185)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1983,7 +1983,7 @@ extension Martletpb.MemberCredentialsRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberCredentialsRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(150)
+      martlet_message_at(151)
     }
 
     /// The host names and IP addresses for the certificates.
@@ -2073,7 +2073,7 @@ extension Martletpb.MemberCredentials {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberCredentials>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(149)
+      martlet_message_at(150)
     }
 
     /// The authorities that the cluster trusts.

@@ -174,7 +174,7 @@ extension Martletpb.JoinRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__JoinRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(133)
+      martlet_message_at(134)
     }
 
     /// The signed invitation from the token.
@@ -360,7 +360,7 @@ extension Martletpb.JoinResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__JoinResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(134)
+      martlet_message_at(135)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -471,7 +471,7 @@ extension Martletpb.InviteRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__InviteRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(129)
+      martlet_message_at(130)
     }
 
     /// The token's lifetime in seconds, at most 30 days; 0 for one hour.
@@ -545,7 +545,7 @@ extension Martletpb.InviteResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__InviteResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(130)
+      martlet_message_at(131)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -628,7 +628,7 @@ extension Martletpb.IssueCertificateRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__IssueCertificateRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(131)
+      martlet_message_at(132)
     }
 
     /// The name of an existing user.
@@ -711,7 +711,7 @@ extension Martletpb.IssueCertificateResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__IssueCertificateResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(132)
+      martlet_message_at(133)
     }
 
     /// Identifies the responding member and the state of its store.

@@ -31,7 +31,7 @@ extension Martletpb.ScrubRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ScrubRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(177)
+      martlet_message_at(179)
     }
   }
 }
@@ -90,7 +90,7 @@ extension Martletpb.ScrubResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ScrubResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(178)
+      martlet_message_at(180)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -160,7 +160,7 @@ extension Martletpb.ResolveMismatchRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ResolveMismatchRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(165)
+      martlet_message_at(167)
     }
 
     /// The member whose data is kept. Any other member rejects the call.
@@ -221,7 +221,7 @@ extension Martletpb.ResolveMismatchResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ResolveMismatchResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(166)
+      martlet_message_at(168)
     }
 
     /// Identifies the responding member and the state of its store.

@@ -83,7 +83,7 @@ extension Martletpb.Limit {
     @inlinable public init(raw: UnsafePointer<Martletpb__Limit>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(136)
+      martlet_message_at(137)
     }
 
     /// Whether `name` is a prefix, the default, or a user.
@@ -165,7 +165,7 @@ extension Martletpb.SetLimitRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetLimitRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(180)
+      martlet_message_at(182)
     }
 
     /// The subject and its new values. Use -1 to leave a value unchanged; 0 or an omitted value means unlimited.
@@ -233,7 +233,7 @@ extension Martletpb.SetLimitResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetLimitResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(181)
+      martlet_message_at(183)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -296,7 +296,7 @@ extension Martletpb.ListLimitsRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListLimitsRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(140)
+      martlet_message_at(141)
     }
   }
 }
@@ -355,7 +355,7 @@ extension Martletpb.ListLimitsResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListLimitsResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(141)
+      martlet_message_at(142)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -451,7 +451,7 @@ extension Martletpb.LimitUse {
     @inlinable public init(raw: UnsafePointer<Martletpb__LimitUse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(137)
+      martlet_message_at(138)
     }
 
     /// The configured limit.

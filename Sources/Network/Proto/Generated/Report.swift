@@ -205,9 +205,9 @@ extension Martletpb {
   public struct ObservedMember: MartletProto.Message {
     /// The member's entry in the member list.
     public var listed: Martletpb.ListedMember? = nil
-    /// Whether the responding member can reach the member.
+    /// Whether the responding member's Raft messages reach the member.
     public var isReachable: Bool = false
-    /// The member's own report; absent if it is unreachable, or runs a release without reports.
+    /// The member's own report; absent if it does not respond, or runs a release without reports.
     public var report: Martletpb.MemberReport? = nil
     /// Why the member is unreachable; empty if it is reachable.
     public var failure: String = ""
@@ -220,6 +220,9 @@ extension Martletpb {
     public var version: String = ""
     /// Whether the member still runs etcd, and so cannot take part in the cluster.
     public var runsEtcd: Bool = false
+    /// The kind of `failure`: `silent`, `closed`, `tls`, `unknown-authority`, `not-tls`, `other-cluster` or `other`. More may be
+    /// added. Releases up to 0.5.0 leave it empty.
+    public var failureKind: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -230,7 +233,8 @@ extension Martletpb {
       unreachableSeconds: Int64 = 0,
       wasNeverReached: Bool = false,
       version: String = "",
-      runsEtcd: Bool = false
+      runsEtcd: Bool = false,
+      failureKind: String = ""
     ) {
       self.listed = listed
       self.isReachable = isReachable
@@ -240,6 +244,7 @@ extension Martletpb {
       self.wasNeverReached = wasNeverReached
       self.version = version
       self.runsEtcd = runsEtcd
+      self.failureKind = failureKind
     }
 
     public init() {}
@@ -266,7 +271,7 @@ extension Martletpb.ObservedMember {
     @inlinable public init(raw: UnsafePointer<Martletpb__ObservedMember>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(158)
+      martlet_message_at(160)
     }
 
     /// The member's entry in the member list.
@@ -275,10 +280,10 @@ extension Martletpb.ObservedMember {
       return Martletpb.ListedMember.View(raw: pointer)
     }
 
-    /// Whether the responding member can reach the member.
+    /// Whether the responding member's Raft messages reach the member.
     @inlinable public var isReachable: Bool { raw.pointee.is_reachable != 0 }
 
-    /// The member's own report; absent if it is unreachable, or runs a release without reports.
+    /// The member's own report; absent if it does not respond, or runs a release without reports.
     @inlinable public var report: Martletpb.MemberReport.View? {
       guard let pointer = raw.pointee.report else { return nil }
       return Martletpb.MemberReport.View(raw: pointer)
@@ -299,6 +304,10 @@ extension Martletpb.ObservedMember {
 
     /// Whether the member still runs etcd, and so cannot take part in the cluster.
     @inlinable public var runsEtcd: Bool { raw.pointee.runs_etcd != 0 }
+
+    /// The kind of `failure`: `silent`, `closed`, `tls`, `unknown-authority`, `not-tls`, `other-cluster` or `other`. More may be
+    /// added. Releases up to 0.5.0 leave it empty.
+    @inlinable public var failureKind: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.failure_kind.data, count: raw.pointee.failure_kind.len) }
   }
 }
 
@@ -312,6 +321,7 @@ extension Martletpb.ObservedMember: WireMessage {
     wasNeverReached = view.wasNeverReached
     version = String(decoding: view.version, as: UTF8.self)
     runsEtcd = view.runsEtcd
+    failureKind = String(decoding: view.failureKind, as: UTF8.self)
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__ObservedMember> {
@@ -324,6 +334,7 @@ extension Martletpb.ObservedMember: WireMessage {
     raw.pointee.was_never_reached = wasNeverReached ? 1 : 0
     raw.pointee.version = arena.copy(version)
     raw.pointee.runs_etcd = runsEtcd ? 1 : 0
+    raw.pointee.failure_kind = arena.copy(failureKind)
     return raw
   }
 }
@@ -403,6 +414,14 @@ extension Martletpb {
     public var credentialsFailure: String = ""
     /// The operations that have been running for at least five seconds, the oldest first.
     public var operations: [Martletpb.OperationReport] = []
+    /// The member's use of memory; absent in releases up to 0.5.0.
+    public var memory: Martletpb.MemoryReport? = nil
+    /// The number of starts within the last hour that followed a crash or a kill.
+    public var recentCrashes: UInt64 = 0
+    /// The connected peers to which a new TLS connection fails.
+    public var handshakeFailures: [Martletpb.HandshakeFailure] = []
+    /// The background tasks that have been failing for half a minute, each with its cause.
+    public var failingTasks: [String] = []
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -441,7 +460,11 @@ extension Martletpb {
       settings: Martletpb.MemberSettings? = nil,
       certificateUses: [Martletpb.CertificateUse] = [],
       credentialsFailure: String = "",
-      operations: [Martletpb.OperationReport] = []
+      operations: [Martletpb.OperationReport] = [],
+      memory: Martletpb.MemoryReport? = nil,
+      recentCrashes: UInt64 = 0,
+      handshakeFailures: [Martletpb.HandshakeFailure] = [],
+      failingTasks: [String] = []
     ) {
       self.leaderID = leaderID
       self.raftTerm = raftTerm
@@ -479,6 +502,10 @@ extension Martletpb {
       self.certificateUses = certificateUses
       self.credentialsFailure = credentialsFailure
       self.operations = operations
+      self.memory = memory
+      self.recentCrashes = recentCrashes
+      self.handshakeFailures = handshakeFailures
+      self.failingTasks = failingTasks
     }
 
     public init() {}
@@ -505,7 +532,7 @@ extension Martletpb.MemberReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(152)
+      martlet_message_at(153)
     }
 
     /// The ID of the leader known to the member; 0 for none.
@@ -649,6 +676,25 @@ extension Martletpb.MemberReport {
     @inlinable public var operations: RepeatedView<Martletpb.OperationReport.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.operations), count: raw.pointee.n_operations)
     }
+
+    /// The member's use of memory; absent in releases up to 0.5.0.
+    @inlinable public var memory: Martletpb.MemoryReport.View? {
+      guard let pointer = raw.pointee.memory else { return nil }
+      return Martletpb.MemoryReport.View(raw: pointer)
+    }
+
+    /// The number of starts within the last hour that followed a crash or a kill.
+    @inlinable public var recentCrashes: UInt64 { raw.pointee.recent_crashes }
+
+    /// The connected peers to which a new TLS connection fails.
+    @inlinable public var handshakeFailures: RepeatedView<Martletpb.HandshakeFailure.View> {
+      RepeatedView(base: UnsafeRawPointer(raw.pointee.handshake_failures), count: raw.pointee.n_handshake_failures)
+    }
+
+    /// The background tasks that have been failing for half a minute, each with its cause.
+    @inlinable public var failingTasks: RepeatedBytesView {
+      RepeatedBytesView(base: raw.pointee.failing_tasks, count: raw.pointee.n_failing_tasks)
+    }
   }
 }
 
@@ -690,6 +736,10 @@ extension Martletpb.MemberReport: WireMessage {
     certificateUses = view.certificateUses.map { Martletpb.CertificateUse($0) }
     credentialsFailure = String(decoding: view.credentialsFailure, as: UTF8.self)
     operations = view.operations.map { Martletpb.OperationReport($0) }
+    memory = view.memory.map { Martletpb.MemoryReport($0) }
+    recentCrashes = view.recentCrashes
+    handshakeFailures = view.handshakeFailures.map { Martletpb.HandshakeFailure($0) }
+    failingTasks = view.failingTasks.map { String(decoding: $0, as: UTF8.self) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__MemberReport> {
@@ -738,6 +788,216 @@ extension Martletpb.MemberReport: WireMessage {
     raw.pointee.credentials_failure = arena.copy(credentialsFailure)
     raw.pointee.n_operations = operations.count
     raw.pointee.operations = arena.copy(operations)
+    if let memory { raw.pointee.memory = memory.build(in: arena) }
+    raw.pointee.recent_crashes = recentCrashes
+    raw.pointee.n_handshake_failures = handshakeFailures.count
+    raw.pointee.handshake_failures = arena.copy(handshakeFailures)
+    raw.pointee.n_failing_tasks = failingTasks.count
+    raw.pointee.failing_tasks = arena.copy(failingTasks)
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// The memory of a member's process. The sizes of its holders are estimates.
+  public struct MemoryReport: MartletProto.Message {
+    /// The limit of the process's cgroup, or else the machine's memory; 0 if unknown.
+    public var limitBytes: Int64 = 0
+    /// The resident memory that no file backs, and that the kernel therefore cannot reclaim.
+    public var anonymousBytes: Int64 = 0
+    /// The resident pages of the store and the program, which the kernel can reclaim.
+    public var mappedBytes: Int64 = 0
+    /// The index of all keys and their revisions since the last compaction.
+    public var keyIndexBytes: Int64 = 0
+    /// The leases, and the keys that are attached to them.
+    public var leaseBytes: Int64 = 0
+    /// The writes that are not flushed to the store yet.
+    public var memtableBytes: Int64 = 0
+    /// The log entries that are kept for followers and for the backup.
+    public var logBytes: Int64 = 0
+    /// The caches of values.
+    public var cacheBytes: Int64 = 0
+    /// The buffers of client connections. A shared buffer counts once for each.
+    public var clientBytes: Int64 = 0
+    /// The number of client connections that were closed for lack of memory since the member started.
+    public var closedConnections: UInt64 = 0
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      limitBytes: Int64 = 0,
+      anonymousBytes: Int64 = 0,
+      mappedBytes: Int64 = 0,
+      keyIndexBytes: Int64 = 0,
+      leaseBytes: Int64 = 0,
+      memtableBytes: Int64 = 0,
+      logBytes: Int64 = 0,
+      cacheBytes: Int64 = 0,
+      clientBytes: Int64 = 0,
+      closedConnections: UInt64 = 0
+    ) {
+      self.limitBytes = limitBytes
+      self.anonymousBytes = anonymousBytes
+      self.mappedBytes = mappedBytes
+      self.keyIndexBytes = keyIndexBytes
+      self.leaseBytes = leaseBytes
+      self.memtableBytes = memtableBytes
+      self.logBytes = logBytes
+      self.cacheBytes = cacheBytes
+      self.clientBytes = clientBytes
+      self.closedConnections = closedConnections
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.MemoryReport" }
+  }
+}
+
+extension Martletpb.MemoryReport {
+  /// A decoded `martletpb.MemoryReport` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__MemoryReport>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__MemoryReport>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(157)
+    }
+
+    /// The limit of the process's cgroup, or else the machine's memory; 0 if unknown.
+    @inlinable public var limitBytes: Int64 { raw.pointee.limit_bytes }
+
+    /// The resident memory that no file backs, and that the kernel therefore cannot reclaim.
+    @inlinable public var anonymousBytes: Int64 { raw.pointee.anonymous_bytes }
+
+    /// The resident pages of the store and the program, which the kernel can reclaim.
+    @inlinable public var mappedBytes: Int64 { raw.pointee.mapped_bytes }
+
+    /// The index of all keys and their revisions since the last compaction.
+    @inlinable public var keyIndexBytes: Int64 { raw.pointee.key_index_bytes }
+
+    /// The leases, and the keys that are attached to them.
+    @inlinable public var leaseBytes: Int64 { raw.pointee.lease_bytes }
+
+    /// The writes that are not flushed to the store yet.
+    @inlinable public var memtableBytes: Int64 { raw.pointee.memtable_bytes }
+
+    /// The log entries that are kept for followers and for the backup.
+    @inlinable public var logBytes: Int64 { raw.pointee.log_bytes }
+
+    /// The caches of values.
+    @inlinable public var cacheBytes: Int64 { raw.pointee.cache_bytes }
+
+    /// The buffers of client connections. A shared buffer counts once for each.
+    @inlinable public var clientBytes: Int64 { raw.pointee.client_bytes }
+
+    /// The number of client connections that were closed for lack of memory since the member started.
+    @inlinable public var closedConnections: UInt64 { raw.pointee.closed_connections }
+  }
+}
+
+extension Martletpb.MemoryReport: WireMessage {
+  package init(_ view: View) {
+    limitBytes = view.limitBytes
+    anonymousBytes = view.anonymousBytes
+    mappedBytes = view.mappedBytes
+    keyIndexBytes = view.keyIndexBytes
+    leaseBytes = view.leaseBytes
+    memtableBytes = view.memtableBytes
+    logBytes = view.logBytes
+    cacheBytes = view.cacheBytes
+    clientBytes = view.clientBytes
+    closedConnections = view.closedConnections
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__MemoryReport> {
+    let raw = arena.make(View.self)
+    raw.pointee.limit_bytes = limitBytes
+    raw.pointee.anonymous_bytes = anonymousBytes
+    raw.pointee.mapped_bytes = mappedBytes
+    raw.pointee.key_index_bytes = keyIndexBytes
+    raw.pointee.lease_bytes = leaseBytes
+    raw.pointee.memtable_bytes = memtableBytes
+    raw.pointee.log_bytes = logBytes
+    raw.pointee.cache_bytes = cacheBytes
+    raw.pointee.client_bytes = clientBytes
+    raw.pointee.closed_connections = closedConnections
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// A peer that is connected, but to which a new TLS connection fails.
+  public struct HandshakeFailure: MartletProto.Message {
+    /// The ID of the peer.
+    public var memberID: UInt64 = 0
+    /// Why the connection fails.
+    public var failure: String = ""
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      memberID: UInt64 = 0,
+      failure: String = ""
+    ) {
+      self.memberID = memberID
+      self.failure = failure
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.HandshakeFailure" }
+  }
+}
+
+extension Martletpb.HandshakeFailure {
+  /// A decoded `martletpb.HandshakeFailure` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__HandshakeFailure>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__HandshakeFailure>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(129)
+    }
+
+    /// The ID of the peer.
+    @inlinable public var memberID: UInt64 { raw.pointee.member_id }
+
+    /// Why the connection fails.
+    @inlinable public var failure: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.failure.data, count: raw.pointee.failure.len) }
+  }
+}
+
+extension Martletpb.HandshakeFailure: WireMessage {
+  package init(_ view: View) {
+    memberID = view.memberID
+    failure = String(decoding: view.failure, as: UTF8.self)
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__HandshakeFailure> {
+    let raw = arena.make(View.self)
+    raw.pointee.member_id = memberID
+    raw.pointee.failure = arena.copy(failure)
     return raw
   }
 }
@@ -787,7 +1047,7 @@ extension Martletpb.OperationReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__OperationReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(159)
+      martlet_message_at(161)
     }
 
     /// The kind of operation, such as `defragmentation`.
@@ -866,7 +1126,7 @@ extension Martletpb.SafeguardsReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardsReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(176)
+      martlet_message_at(178)
     }
 
     /// The safeguards in effect, whether set by a flag or by a cluster setting.
@@ -960,7 +1220,7 @@ extension Martletpb.SafeguardFlag {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardFlag>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(175)
+      martlet_message_at(177)
     }
 
     /// The flag's name without leading dashes, such as `audit-log`.
@@ -1138,7 +1398,7 @@ extension Martletpb.MemberCopy {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberCopy>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(148)
+      martlet_message_at(149)
     }
 
     /// The ID that both processes use.
@@ -1228,7 +1488,7 @@ extension Martletpb.MismatchReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MismatchReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(156)
+      martlet_message_at(158)
     }
 
     /// The members that were compared. Those of one group have the same data.
@@ -1322,7 +1582,7 @@ extension Martletpb.MemberGroup {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberGroup>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(151)
+      martlet_message_at(152)
     }
 
     /// The IDs of the members in the group.
@@ -1465,7 +1725,7 @@ extension Martletpb.SetAsideReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetAsideReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(179)
+      martlet_message_at(181)
     }
 
     /// The name that `martletutl set-aside list` prints.

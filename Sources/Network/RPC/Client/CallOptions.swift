@@ -107,6 +107,8 @@ package struct RPCError: Error, Sendable, CustomStringConvertible {
   package let mayHaveBeenProcessed: Bool
   /// The metadata of the trailers.
   package let metadata: [(name: String, value: String)]
+  /// Why no connection could be opened; nil after any other failure.
+  package fileprivate(set) var dialError: (any Error)?
 
   package init(
     _ status: RPCStatus,
@@ -139,6 +141,8 @@ package struct CallEnd: Sendable {
   package var mayHaveBeenProcessed: Bool
   /// The metadata of the response headers and of the trailers.
   package var metadata: [(name: String, value: String)]
+  /// See `RPCError`.
+  var dialError: (any Error)?
 
   package init(
     _ status: RPCStatus,
@@ -151,7 +155,9 @@ package struct CallEnd: Sendable {
   }
 
   var error: RPCError {
-    RPCError(status, mayHaveBeenProcessed: mayHaveBeenProcessed, metadata: metadata)
+    var error = RPCError(status, mayHaveBeenProcessed: mayHaveBeenProcessed, metadata: metadata)
+    error.dialError = dialError
+    return error
   }
 }
 

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletHTTP2
 package import NIOCore
 import Synchronization
@@ -188,12 +189,11 @@ final class ClientCore: CallStarter, @unchecked Sendable {
       case .failure(let error):
         self.state = .idle
         self.handshakeTimeout.note(error)
-        let end = CallEnd(
-          .unavailable(
-            "connecting to \(self.target) failed: \(ConnectionErrorText.text(of: error))"
-          ),
+        var end = CallEnd(
+          .unavailable("connecting to \(self.target) failed: \(ConnectionFault(error))"),
           mayHaveBeenProcessed: false
         )
+        end.dialError = error
         for waiting in waiting { waiting.call.finish(end) }
       }
     }

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletHTTP2
 import NIOCore
 
@@ -109,6 +110,14 @@ enum ConnectionFailure: Error, Hashable, CustomStringConvertible {
       case .handshakeTimeout, .keepaliveTimeout: .silent
       case .finished, .peerClosed, .closedLocally, .abuse, .internalError: .closed
       }
+  }
+
+  var kind: ConnectionFault.Kind {
+    switch self {
+    case .silent: .silent
+    case .closed, .closedWithTLS: .closed
+    case .notHTTP2, .leaving, .abandoned: .other
+    }
   }
 
   var description: String {

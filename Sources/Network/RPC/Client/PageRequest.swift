@@ -28,7 +28,7 @@ package struct PageRequest: Sendable {
   }
 
   /// Returns the body of the response, or nil when its status is not 200. `setup` installs TLS, which must not
-  /// offer HTTP/2. `ConnectionErrorText` describes the errors.
+  /// offer HTTP/2. `ConnectionFault` describes the errors.
   package func send(
     on eventLoop: any EventLoop,
     connectTimeout: TimeAmount,

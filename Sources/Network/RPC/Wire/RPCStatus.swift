@@ -61,9 +61,8 @@ package struct RPCStatus: Error, Hashable, Sendable, CustomStringConvertible {
   package static let deadlineExceeded = RPCStatus(.deadlineExceeded, "context deadline exceeded")
   /// The status of a call that its client has cancelled.
   package static let canceled = RPCStatus(.canceled, "context canceled")
-  /// The status of a call that this server has rejected unread. With exactly this text, etcd's Go client retries even a
-  /// write at another endpoint.
-  package static let notExecuted = RPCStatus(.unavailable, "there is no connection available")
+  /// The status of a call that this server has rejected unread.
+  package static let notExecuted = RPCStatus(.unavailable, .notExecuted)
 
   package static func unimplemented(_ message: String) -> RPCStatus {
     RPCStatus(.unimplemented, message)

@@ -1,4 +1,6 @@
+import Glibc
 import NIOCore
+import Synchronization
 
 /// The first handler of a connection: reports its traffic for the `MemoryGuard`, and knows its weight. Confined to its event loop.
 final class ConnectionMeter: ChannelDuplexHandler {
@@ -10,6 +12,12 @@ final class ConnectionMeter: ChannelDuplexHandler {
   /// The handler of the connection's protocol.
   weak var connection: (any DrainableConnection)?
   let start = NIODeadline.now()
+  private var isStalled: Bool = false {
+    didSet {
+      guard isStalled != oldValue else { return }
+      loop.configuration.memoryGuard?.stalledCount.add(isStalled ? 1 : -1, ordering: .relaxed)
+    }
+  }
 
   /// The buffers that fill behind a socket that takes no more, such as those of the JSON gateway.
   private static let backlogBytes = 256 << 10
@@ -29,7 +37,26 @@ final class ConnectionMeter: ChannelDuplexHandler {
 
   /// Closes the socket at once. The later handlers would wait for the client to read their last output.
   func close() {
+    discardOutputOnClose()
     context?.close(promise: nil)
+  }
+
+  func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
+    // Its output is incomplete in any case.
+    if isStalled, mode == .all { discardOutputOnClose() }
+    context.close(mode: mode, promise: promise)
+  }
+
+  /// The kernel would keep the output of a closed socket for minutes, at the expense of this process's cgroup.
+  private func discardOutputOnClose() {
+    _ = (context?.channel as? any SocketOptionProvider)?.setSoLinger(
+      linger(l_onoff: 1, l_linger: 0)
+    )
+  }
+
+  func channelWritabilityChanged(context: ChannelHandlerContext) {
+    isStalled = self.context != nil && !context.channel.isWritable
+    context.fireChannelWritabilityChanged()
   }
 
   func handlerAdded(context: ChannelHandlerContext) {
@@ -45,6 +72,7 @@ final class ConnectionMeter: ChannelDuplexHandler {
 
   func handlerRemoved(context: ChannelHandlerContext) {
     guard self.context.take() != nil else { return }
+    isStalled = false
     loop.meters[ObjectIdentifier(context.channel)] = nil
   }
 

@@ -7,7 +7,9 @@ import Synchronization
 /// after some traffic, and closes connections as `MemoryPolicy` says.
 package final class MemoryGuard: Sendable {
   let policy: MemoryPolicy
-  let usedBytes: @Sendable () -> Int
+  /// The connections whose sockets take no more output.
+  let stalledCount = Atomic<Int>(0)
+  private let anonymousBytes: @Sendable () -> Int
   private let release: @Sendable () -> Void
   private let nextRelease = Mutex(NIODeadline.uptimeNanoseconds(0))
   private let observers = Mutex<[@Sendable () -> Void]>([])
@@ -22,8 +24,13 @@ package final class MemoryGuard: Sendable {
     release: @escaping @Sendable () -> Void
   ) {
     self.policy = policy
-    self.usedBytes = usedBytes
+    anonymousBytes = usedBytes
     self.release = release
+  }
+
+  /// Includes the buffers of full sockets, which a cgroup counts too.
+  func usedBytes() -> Int {
+    anonymousBytes() + stalledCount.load(ordering: .relaxed) * RPCServer.unsentBytesMax
   }
 
   func observeShortage(_ observer: @escaping @Sendable () -> Void) {

@@ -8,6 +8,9 @@ extension RPCServerLoop {
   /// tasks that were waiting with messages. A service that sends to many calls at once must pause meanwhile.
   package var isShortOfMemory: Bool { awaitsRelief || awaitsTasks }
 
+  /// About how much memory the connections hold.
+  package var connectionBytes: Int { meters.values.reduce(0) { $0 + $1.weight } }
+
   /// Counts bytes that may have been allocated for a client.
   @inline(__always)
   func noteTraffic(bytes: Int) {
@@ -46,6 +49,7 @@ extension RPCServerLoop {
           + "\(weight) bytes"
       )
       meter.close()
+      closedForMemory += 1
     }
   }
 }

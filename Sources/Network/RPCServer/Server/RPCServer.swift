@@ -62,7 +62,7 @@ package final class RPCServer: Sendable {
 
   /// The most unsent bytes in a socket's buffer. The rest of a large answer stays in the process, so that
   /// small answers can still be sent before it. A cgroup's limit includes these buffers.
-  private static let unsentBytesMax = max(MemoryBudget.process.scaled(256 << 10), 16 << 10)
+  static let unsentBytesMax = max(MemoryBudget.process.scaled(256 << 10), 16 << 10)
   private static let unsentBytesOption = NIOBSDSocket.Option(rawValue: TCP_NOTSENT_LOWAT)
 
   /// Binds a socket and accepts connections on it; port 0 lets the system choose. `setup` runs for each new

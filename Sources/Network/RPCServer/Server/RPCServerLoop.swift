@@ -66,6 +66,8 @@ package final class RPCServerLoop: @unchecked Sendable {
 
   /// Bytes of unfinished messages held for all connections.
   @exclusivity(unchecked) var partialBytes = 0
+  /// The connections that were closed for lack of memory.
+  package internal(set) var closedForMemory: Int = 0
   /// By channel; empty without a `MemoryGuard`.
   var meters: [ObjectIdentifier: ConnectionMeter] = [:]
   @exclusivity(unchecked) var bytesUntilMeasurement = 0

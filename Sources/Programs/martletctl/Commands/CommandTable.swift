@@ -14,7 +14,8 @@ enum CommandTable {
     + CheckCommands.all + MirrorCommand.all + TopCommand.all + ConsoleCommand.all
     + CompletionCommands.all + ListCommand.all + HistoryCommand.all + EditCommand.all
     + DiffCommand.all + SearchCommand.all + UsageCommand.all + CopyCommands.all + FileCommands.all
-    + ScrubCommand.all + StatusCommand.all + UndoCommand.all + StandbyCommands.all
+    + ScrubCommand.all + StatusCommand.all + BundleCommand.all + UndoCommand.all
+    + StandbyCommands.all
     + LimitCommands.all + SettingCommands.all
     + RevocationCommands.all + AuthorityCommands.all + DowngradeCommands.all + [options]
 
@@ -36,7 +37,7 @@ enum CommandTable {
       "history", "diff", "undo",
     ],
     "Coordination": ["lease", "lock", "elect"],
-    "Monitoring": ["status", "console", "top", "slow", "usage", "endpoint", "check"],
+    "Monitoring": ["status", "console", "top", "slow", "usage", "endpoint", "check", "debug"],
     "Members": ["member", "move-leader"],
     "Maintenance": ["setting", "limit", "compaction", "defrag", "scrub", "alarm", "downgrade"],
     "Backup": ["snapshot", "standby", "make-mirror"],

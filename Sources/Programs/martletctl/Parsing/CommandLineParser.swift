@@ -54,7 +54,7 @@ struct CommandLineParser {
     do throws(FlagError) {
       parsed = try Self.parser(for: globals + command.flags).parse(words)
     } catch {
-      let isAddress = Self.addressFlags.contains { error.description == "unknown flag: --\($0)" }
+      let isAddress = Self.addressFlags.contains { $0 == error.unknownName }
       let meant = isAddress ? "endpoints HOST:PORT" : error.suggestion
       throw Misuse(
         message: error.description,

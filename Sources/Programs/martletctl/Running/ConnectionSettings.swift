@@ -16,6 +16,8 @@ struct ConnectionSettings {
   /// The name that the servers' certificates must have. When it is empty, each must have the host name
   /// of its endpoint.
   var serverName = ""
+  /// The configuration file, if the endpoints come from it.
+  var configFile: String?
   var skipsVerification = false
   /// Whether connections to endpoints without a scheme may be unencrypted.
   var mayBePlain = true
@@ -88,6 +90,7 @@ struct ConnectionSettings {
     tls.names.authoritiesFile = "the --cacert file"
     tls.names.certificate = "--cert and --key"
     tls.names.serverName = nil
+    tls.names.origin = configFile.map { "the configuration file \($0); --config= ignores it" }
     return tls
   }
 

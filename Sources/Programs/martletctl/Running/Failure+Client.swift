@@ -34,7 +34,7 @@ extension ClientError {
   /// The message of etcd's Go client for this error.
   var goText: String {
     switch code {
-    case .unavailable where grpcStatus == nil || !message.hasPrefix("etcdserver: "),
+    case .unavailable where grpcStatus == nil || !StatusKind.isFromMember(message),
       .deadlineExceeded:
       "context deadline exceeded"
     case .canceled: "context canceled"

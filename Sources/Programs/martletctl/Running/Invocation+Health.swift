@@ -9,12 +9,7 @@ extension Invocation {
 
   /// Examines all endpoints. `timeout` applies to each call.
   func assessCluster(timeout: Duration) async throws -> Assessment {
-    try await withConnection { connection in
-      let survey = try ClusterSurvey(as: connection.client, timeout: timeout)
-      let assessment = await survey.assess()
-      await survey.close()
-      return assessment
-    }
+    try await withConnection { try await ClusterSurvey.assess($0.client, timeout: timeout) }
   }
 
   /// Adds the explanation to a failure that a missing quorum has caused. The probe takes a few seconds at most.

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletRPC
 import NIOCore
 import Synchronization
@@ -33,7 +34,7 @@ final class MemberMetrics: Sendable {
         ) { try endpoint.pageSetup?($0) }
         return Self.withoutProxyMetrics(page ?? [])
       } catch {
-        failures.append("\(endpoint.address): \(ConnectionErrorText.text(of: error))")
+        failures.append("\(endpoint.address): \(ConnectionFault(error))")
       }
     }
     throw .unavailable("cannot fetch the metrics of a member: \(failures.joined(separator: "; "))")

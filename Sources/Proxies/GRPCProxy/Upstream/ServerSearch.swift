@@ -1,3 +1,4 @@
+import MartletBase
 import MartletRPC
 import NIOCore
 
@@ -79,7 +80,7 @@ final class ServerSearch {
         link.connection = connection
         events.found(endpoint, link)
       case .failure(let error):
-        self.failed(endpoint, ConnectionErrorText.text(of: error))
+        self.failed(endpoint, ConnectionFault(error).description)
       }
     }
   }

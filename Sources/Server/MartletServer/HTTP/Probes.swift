@@ -115,7 +115,7 @@ enum Check: String {
       let hasDiverged = member.status.integrity.divergence != nil
       return hasDiverged || member.status.alarms.hasCorruption ? "alarm activated: CORRUPT" : nil
     case .serializableRead:
-      return member.isStopping ? RequestError.serverStopped.codeAndText.1 : nil
+      return member.isStopping ? RequestError.serverStopped.description : nil
     case .linearizableRead:
       if let failure = await member.linearizableReadFailure() { return failure.description }
       return member.servesReportsOnly ? "the member is not ready" : nil

@@ -28,6 +28,8 @@ extension MemberCollector {
         .help("Always 1, for each other member of the cluster."),
       .gauge("etcd_network_active_peers", pairs { $0.isActive.load(ordering: .relaxed) })
         .help("Whether the peer is connected (1 or 0)."),
+      .gauge("martlet_peer_handshakes_failing", member.local.peers.handshakeFailures.count)
+        .help("Number of connected peers to which a new TLS connection fails."),
       .counter(
         "etcd_network_disconnected_peers_total",
         pairs { $0.disconnects.load(ordering: .relaxed) }

@@ -23,6 +23,7 @@ import NIOCore
 struct MemberCollector: Sendable {
   let member: MemberContext
   let loops: LoopTable
+  let process: ProcessReporter
   var certificates: CertificateExpiry?
   var settings: SettingFollower?
 
@@ -32,7 +33,7 @@ struct MemberCollector: Sendable {
     let health =
       alarmFamilies + repairFamilies + certificateFamilies + backupFamilies + settingFamilies
     return state + health + limitFamilies + peerFamilies + Self.callFamilies(calls)
-      + requestFamilies(calls)
+      + requestFamilies(calls) + (await processFamilies())
   }
 
   /// This member's own alarms always have a sample, so that queries can tell no alarm from no data.

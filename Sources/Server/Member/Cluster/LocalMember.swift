@@ -24,6 +24,7 @@ package final class LocalMember: Sendable {
   package let replica: ReplicaThread
   package let peers: PeerTransport
   package let logger: Logger
+  package let tasks: FailingTasks
   package let electionTimeoutNanoseconds: UInt64
   /// When each listed member has last called the peer port as etcd, which it does several times a second.
   package let etcdCalls = Mutex<[MemberID: ContinuousClock.Instant]>([:])
@@ -47,6 +48,7 @@ package final class LocalMember: Sendable {
     self.replica = replica
     self.peers = peers
     self.logger = logger
+    tasks = FailingTasks(logger)
     electionTimeoutNanoseconds = electionTimeout.wholeNanoseconds
     // As in etcd: five seconds for queues and disks, and two election timeouts.
     proposalTimeoutNanoseconds = 5_000_000_000 + 2 * electionTimeoutNanoseconds

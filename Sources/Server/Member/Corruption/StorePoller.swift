@@ -33,9 +33,9 @@ struct StorePoller: StoreHashes {
     } catch {
       switch error {
       case .corrupt: return .unreadable
-      case .compacted, .futureRevision: return .elsewhere(error.codeAndText.1)
-      case .tooManyRequests: return .busy(error.codeAndText.1)
-      default: return .silent(error.codeAndText.1)
+      case .compacted, .futureRevision: return .elsewhere(error.description)
+      case .tooManyRequests: return .busy(error.description)
+      default: return .silent(error.description)
       }
     }
   }

@@ -170,7 +170,7 @@ package struct OpenedMember {
     let count: Int = try member.forceNewCluster()
     try RepairFiles(dataDirectory: directory.path).liftRestrictions()
     guard count > 0 else { return }
-    logger.critical(
+    logger.warning(
       "--force-new-cluster: removed all other members; this member continues as a single-member cluster",
       metadata: ["member": "\(member.memberID)", "changes": "\(count)"]
     )

@@ -25,7 +25,7 @@ extension MemberMetrics {
   /// Counts a promotion that this member, as the leader, has rejected.
   func notePromotionFailed(_ error: RequestError) {
     guard error != .notLeader else { return }
-    let (_, text) = error.codeAndText
+    let text: String = error.description
     registry.counter(promotionFailures, [MetricLabel("Reason", text)])
       .increment(by: 1)
   }

@@ -3,6 +3,7 @@ package import MartletMVCC
 package import MartletMembership
 package import MartletRaft
 package import MartletReplica
+package import MartletThreads
 
 // The inputs of the replica, and the callbacks for its results.
 extension ReplicaThread {
@@ -104,7 +105,7 @@ extension ReplicaThread {
     /// Events that the metrics count.
     package var noted: @Sendable (Note) -> Void
     /// The member cannot continue, for the given reason.
-    package var fatal: @Sendable (String) -> Void
+    package var fatal: FailureLatch
 
     package init(
       answers: @escaping @Sendable (_ loop: Int, ByteBlock) -> Void,
@@ -119,7 +120,7 @@ extension ReplicaThread {
       tookMessages: @escaping @Sendable (_ bytes: Int) -> Void,
       members: @escaping @Sendable (MemberTable) -> Void,
       noted: @escaping @Sendable (Note) -> Void,
-      fatal: @escaping @Sendable (String) -> Void
+      fatal: FailureLatch
     ) {
       self.answers = answers
       self.events = events

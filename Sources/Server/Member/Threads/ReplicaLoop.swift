@@ -96,7 +96,7 @@ final class ReplicaLoop: @unchecked Sendable {
           noteLateness(now.nanoseconds(since: nextTick))
           machine.tick()
           transfers.followPreferred(machine)
-          if driver.mustStop { callbacks.fatal("\(StartError.removed)") }
+          if driver.mustStop { callbacks.fatal.fail("\(StartError.removed)", isRemoval: true) }
           nextTick = now.advanced(byNanoseconds: tickNanoseconds)
         } else {
           machine.proposeExpiry()
@@ -422,7 +422,7 @@ extension ReplicaLoop: ReplicaEffects {
       status.integrity.stateForRepair = state
       status.integrity.report(Damage(cause))
     case .diverged(let divergence): status.integrity.report(divergence)
-    default: callbacks.fatal(failure.description)
+    default: callbacks.fatal.fail(failure.description)
     }
     driver.stop()
   }

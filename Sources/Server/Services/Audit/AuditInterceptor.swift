@@ -17,7 +17,6 @@ final class AuditInterceptor: AdmittingInterceptor {
 
   /// The keys of larger leases are only counted, because listing them would hold up the event loop.
   private static let leaseKeysMax = 1000
-  private static let limitPrefix = "etcdserver: limit exceeded"
   /// Locks and elections report these errors without their codes, and some have the code `InvalidArgument`.
   private static let denials: Set<String> = Set(
     [RequestError.permissionDenied, .invalidAuthToken, .userEmpty, .authenticationFailed]
@@ -60,7 +59,10 @@ final class AuditInterceptor: AdmittingInterceptor {
       if isAudited(request) { write(request) }
       return
     }
-    if request.isRejected || request.errorMessage.hasPrefix(Self.limitPrefix) {
+    if request.isRejected
+      || (request.code == .resourceExhausted
+        && StatusKind(message: request.errorMessage)?.isOverLimit == true)
+    {
       writeThrottled(request, .limited, isDenied: true)
     } else if Self.isDenial(request) {
       writeThrottled(request, .denied, isDenied: true)

@@ -65,7 +65,7 @@ final class AccountService: AuthService, @unchecked Sendable {
       hashing(call) {
         let isRight = shared.passwords.matches(password, user?.passwordHash)
         if user?.hasNoPassword == true {
-          return { $0.finish(RPCStatus(.unknown, Self.noPasswordText)) }
+          return { $0.finish(RPCStatus(.unknown, .loginWithoutPassword)) }
         }
         guard isRight, let user else {
           return { $0.finish(RPCStatus(.authenticationFailed)) }
@@ -87,10 +87,6 @@ final class AccountService: AuthService, @unchecked Sendable {
       }
     }
   }
-
-  /// etcd's text for this error, which has no code of its own.
-  private static let noPasswordText =
-    "auth: authentication failed, password was given for no password user"
 
   private func assignToken(_ user: AuthUser, _ state: AuthState, _ call: ServerCall) {
     if case .simple = shared.tokens, shared.status.needsReadConfirmation {
@@ -239,7 +235,7 @@ final class AccountService: AuthService, @unchecked Sendable {
     }
     whenUpToDate(call) { [self, message] call in
       guard loop.callers.state.user(AuthName(message.name.utf8))?.hasNoPassword != true else {
-        return call.finish(RPCStatus(.failedPrecondition, "martlet: the user has no password"))
+        return call.finish(RPCStatus(.failedPrecondition, .userWithoutPassword))
       }
       changePassword(message, to: password, call)
     }

@@ -19,7 +19,10 @@ final class LimitInterceptor: AdmittingInterceptor {
       (name, watchesMax, self.account) = (limit.name, limit.watches, account)
       let requests = limit.rate == 1 ? "1 request" : "\(limit.rate) requests"
       let watches = limit.watches == 1 ? "1 watch" : "\(limit.watches) watches"
-      overRate = RPCStatus(.limitExceeded, details: "\(limit.label) allows \(requests) per second")
+      overRate = RPCStatus(
+        .limitExceeded,
+        details: "\(limit.label) allows \(requests)\(StatusKind.rateExceeded.text)"
+      )
       overWatches = RPCStatus(.limitExceeded, details: "\(limit.label) allows \(watches)")
     }
   }

@@ -183,8 +183,7 @@ package final class LoadReporter: Sendable {
   private static func reason(_ error: RPCError) -> String {
     switch error.code {
     case .unimplemented: "its version is too old"
-    case .deadlineExceeded: "no response"
-    default: error.status.message
+    default: error.fault.description
     }
   }
 }

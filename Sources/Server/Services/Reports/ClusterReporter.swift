@@ -82,6 +82,7 @@ package final class ClusterReporter: Sendable {
       return observed
     }
     let peers = shared.local.peers
+    var fault: ConnectionFault?
     do throws(RPCError) {
       observed.report = try await peers.call(member.id, timeout: Self.timeout) {
         (peer, options) async throws(RPCError) in
@@ -90,24 +91,25 @@ package final class ClusterReporter: Sendable {
     } catch {
       // Releases up to 0.2.0 do not have the method. Neither does etcd, which Raft does not reach.
       if error.code != .unimplemented || peers.connectedSince(member.id) == nil {
-        let isSilent = error.code == .deadlineExceeded
-        observed.failure = isSilent ? "no response" : error.status.message
-        // Raft's messages may still get through, over the peer's own connections.
-        observed.isReachable = !isSilent && peers.connectedSince(member.id) != nil
+        fault = error.fault
       }
     }
+    // A report proves nothing about Raft, and Raft's streams may outlast the port.
+    observed.isReachable = fault?.kind != .silent && peers.connectedSince(member.id) != nil
     let etcdCall: ContinuousClock.Instant? = shared.local.etcdCalls.withLock { $0[member.id] }
     observed.runsEtcd =
       !observed.isReachable && etcdCall.map { .now - $0 < Self.etcdSilenceMax } == true
-    guard let contact = peers.contact(with: member.id) else { return observed }
-    observed.version = contact.release ?? ""
-    if !observed.isReachable, let since = contact.disconnectedSince {
+    let contact: PeerContact? = peers.contact(with: member.id)
+    observed.version = contact?.release ?? ""
+    if !observed.isReachable, let contact, let since = contact.disconnectedSince {
       let time = MonotonicTime.now.nanoseconds(since: MonotonicTime(nanoseconds: since))
       observed.unreachableSeconds = Int64(time / 1_000_000_000)
       observed.wasNeverReached = !contact.wasEverConnected
       // The stream's failure also tells when the peer rejects this member.
-      observed.failure = contact.failure ?? observed.failure
+      fault = contact.failure ?? fault
     }
+    observed.failure = fault?.text(isManaged: shared.settings.managed != nil) ?? ""
+    observed.failureKind = fault?.kind.rawValue ?? ""
     return observed
   }
 }

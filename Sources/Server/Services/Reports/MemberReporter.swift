@@ -24,6 +24,7 @@ package final class MemberReporter: Sendable {
 
   let shared: MemberContext
   private let certificates: CertificateExpiry
+  private let process: ProcessReporter
   private let relocation: Relocation
   private let place: PlaceKeeper
   private let safeguards: Safeguards
@@ -36,6 +37,7 @@ package final class MemberReporter: Sendable {
   /// Empty while the log can be written.
   private let logFailure: SharedQuery<String>
   private let encryption: SharedQuery<EncryptionCheck>
+  private let handshakes: SharedQuery<Void>
 
   /// Well below `ClusterReporter.timeout`, so that a member with a hung disk does not appear to be down.
   private static let queryTimeout = Duration.milliseconds(500)
@@ -49,6 +51,7 @@ package final class MemberReporter: Sendable {
     _ configuration: ResolvedConfiguration,
     directory: DataDirectory,
     certificates: CertificateExpiry,
+    process: ProcessReporter,
     relocation: Relocation,
     place: PlaceKeeper,
     safeguards: Safeguards,
@@ -60,6 +63,7 @@ package final class MemberReporter: Sendable {
     self.standby = standby
     self.shared = shared
     self.certificates = certificates
+    self.process = process
     self.relocation = relocation
     self.place = place
     self.safeguards = safeguards
@@ -81,6 +85,9 @@ package final class MemberReporter: Sendable {
     }
     logFailure = SharedQuery { [replica = shared.local.replica] complete in
       replica.call(.diskFailure()) { complete($0.map { $0 ?? "" }) }
+    }
+    handshakes = SharedQuery { [peers = shared.local.peers] complete in
+      Task { complete(await peers.checkHandshakes()) }
     }
     encryption = SharedQuery { complete in
       guard directory.dataKey != nil else { return complete(nil) }
@@ -138,6 +145,8 @@ package final class MemberReporter: Sendable {
     }
     let isDiskFull = shared.quota.refusal(of: 1) == .diskFull
     async let free = freeBytes.value(within: Self.queryTimeout)
+    async let memory = process.memory()
+    async let handshakeFailures = handshakeFailures()
     async let check = encryption.value(within: Self.queryTimeout)
     let failure = await logFailure.value(within: Self.queryTimeout) ?? ""
     report.diskFailure = isDiskFull ? "no space left on device" : failure
@@ -146,7 +155,22 @@ package final class MemberReporter: Sendable {
       report.safeguards?.keyFailure = check.keyFailure ?? ""
       report.safeguards?.plainFiles = check.plainFiles
     }
+    report.memory = await memory
+    report.handshakeFailures = await handshakeFailures
+    report.recentCrashes = UInt64(process.crashes.recentCount)
+    report.failingTasks = shared.local.tasks.lasting()
     return report
+  }
+
+  /// On a slow link, this is the result of the previous check.
+  private func handshakeFailures() async -> [Martletpb.HandshakeFailure] {
+    await handshakes.value(within: Self.queryTimeout)
+    return shared.local.peers.handshakeFailures.map {
+      .init(
+        memberID: $0.peer.rawValue,
+        failure: $0.fault.text(isManaged: shared.settings.managed != nil)
+      )
+    }
   }
 
   private var operations: [Martletpb.OperationReport] {

@@ -119,8 +119,8 @@ extension ServerCall {
   /// The status of a call that a learner does not serve. Clients of etcd up to 3.5 turn to another member
   /// only when the code is UNAVAILABLE.
   var learnerRefusal: RPCStatus {
-    let (code, text) = RequestError.learnerUnsupported.codeAndText
+    let status = RPCStatus(RequestError.learnerUnsupported)
     let version = ClusterVersion(clientVersion).map { ($0.major, $0.minor) } ?? (0, 0)
-    return RPCStatus(version >= (3, 6) ? code : .unavailable, text)
+    return version >= (3, 6) ? status : .unavailable(status.message)
   }
 }

@@ -101,6 +101,18 @@ package final class LoopTable: ReplicaResults {
     return sum
   }
 
+  /// The memory that the client connections hold, and how many were closed for lack of it.
+  func connectionMemory() async -> (bytes: Int, closedCount: Int) {
+    var sum: (bytes: Int, closedCount: Int) = (0, 0)
+    for loop in all {
+      let own = try? await loop.eventLoop.submit {
+        (loop.calls.connectionBytes, loop.calls.closedForMemory)
+      }.get()
+      sum = (sum.bytes + (own?.0 ?? 0), sum.closedCount + (own?.1 ?? 0))
+    }
+    return sum
+  }
+
   /// Runs `body` on the event loop with this number, unless the loops are forgotten.
   private func execute(on number: Int, _ body: @escaping @Sendable (RequestLoop) -> Void) {
     guard let loop = loops.withLock({ number < $0.count ? $0[number] : nil }) else { return }

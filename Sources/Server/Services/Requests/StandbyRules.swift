@@ -34,13 +34,13 @@ package enum StandbyRules {
 
   static let unknownLease = RPCStatus(
     .failedPrecondition,
-    "etcdserver: this member is a standby and does not have the lease; it has ended, or its grant "
+    "\(StatusKind.leaseAtStandby.text); it has ended, or its grant "
       + "has not arrived"
   )
 
   static let linearizableRead = RPCStatus(
     .failedPrecondition,
-    "etcdserver: this member is a standby and does not serve linearizable reads; request a "
+    "\(StatusKind.readAtStandby.text); request a "
       + "serializable read (--consistency=s), or use the primary"
   )
 }

@@ -73,7 +73,7 @@ final class SettingService: SettingsService {
     let reasons: String = clauses.sorted().joined(separator: "; ")
     throw RPCStatus(
       .failedPrecondition,
-      "etcdserver: the setting \(message.name) was not changed: \(reasons)"
+      "\(StatusKind.settingRefused.text) \(message.name) was not changed: \(reasons)"
     )
   }
 

@@ -20,6 +20,13 @@ extension Store {
   /// The part of `bytesInUse` that the stored index takes. Any thread.
   package var indexBytes: Int { storage.base.indexBytes }
 
+  /// The memory of the key index. Any thread that does not hold the lock.
+  package var indexMemoryBytes: Int {
+    lock.lockForReading()
+    defer { lock.unlock() }
+    return index.bytesReserved
+  }
+
   /// The bytes that count against the quota: `bytesInUse`, or more if the data compresses better than the quota allows
   /// for.
   package var bytesCharged: Int {

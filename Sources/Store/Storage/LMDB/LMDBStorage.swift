@@ -257,6 +257,12 @@ package final class LMDBStorage: RevisionStorage {
       || (wanted.hasHashedDigests && file.digestFunction != .hash)
   }
 
+  /// The memory of the caches of values.
+  package var cachedBytes: Int {
+    guard let codec = current.withLock({ $0.environment?.codec }) else { return 0 }
+    return codec.cache.byteCount + codec.preparedPages.byteCount
+  }
+
   /// The options for an environment of this store, or of a file that is to replace it.
   func environmentOptions(mapBytes: Int) -> Options {
     var options = options

@@ -42,6 +42,8 @@ final class PreparedValues: @unchecked Sendable {
     /// The newest first.
     private let pages = Mutex<[PreparedValues]>([])
 
+    var byteCount: Int { pages.withLock { $0.reduce(0) { $0 + $1.byteCount } } }
+
     func add(_ page: PreparedValues) {
       pages.withLock { pages in
         var bytes = 0

@@ -75,6 +75,12 @@ final class RecordCache: Sendable {
     largeBytesMax = bytesMax / 2
   }
 
+  var byteCount: Int {
+    shards.reduce(large.withLock { $0.bytes }) { sum, shard in
+      sum + shard.table.withLock { $0.bytes }
+    }
+  }
+
   @inline(__always)
   func entry(of revision: ChangeRevision) -> Entry? {
     guard isUsed.load(ordering: .relaxed) else { return nil }

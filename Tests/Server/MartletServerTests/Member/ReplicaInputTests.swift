@@ -2,6 +2,7 @@ import MartletBase
 import MartletReplica
 import MartletServer
 import MartletTestSupport
+import MartletThreads
 import Synchronization
 import Testing
 
@@ -31,7 +32,7 @@ struct ReplicaInputTests {
       tookMessages: { _ in said.note("took") },
       members: { _ in said.note("members") },
       noted: { _ in said.note("noted") },
-      fatal: { said.note($0) }
+      fatal: FailureLatch()
     )
     let block = ByteBlock(adopting: .allocate(byteCount: 1, alignment: 1), count: 0)
     let inputs: [(ReplicaThread.Input, String)] = [

@@ -2,6 +2,7 @@ import MartletClient
 import MartletFlags
 import MartletKeyTools
 import MartletProto
+import MartletRPC
 import MartletTerminal
 
 /// `snapshot ...`.
@@ -106,7 +107,7 @@ enum SnapshotCommands {
       try await connection.confirmQuorum(at: endpoint)
       return nil
     } catch {
-      if error.isLinearizableReadAtStandby {
+      if error.kind == .readAtStandby {
         return "Warning: the snapshot may be stale: \(endpoint) is a standby"
       }
       return

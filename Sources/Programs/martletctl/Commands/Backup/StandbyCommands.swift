@@ -3,6 +3,7 @@ import MartletClient
 import MartletFlags
 import MartletKeyTools
 import MartletProto
+import MartletRPC
 
 /// `standby ...`.
 enum StandbyCommands {
@@ -162,7 +163,7 @@ enum StandbyCommands {
         throw unknownOutcome(.error, printable(error.message))
       }
       var failure = explained(error)
-      if error.message.contains("rest of the backup") {
+      if error.kind == .backupUnreadable {
         failure.detail = "to promote the standby with the data that it has, add --force"
       }
       throw failure

@@ -42,7 +42,7 @@ enum MaintenanceCommands {
         """
         etcdctl version: \(Release.etcdCompatible)
         API version: \(Release.api)
-        martletctl version: \(Release.martlet)
+        martletctl version: \(Release.martlet)\(BuildCommit.versionSuffix)
         """
       )
     },

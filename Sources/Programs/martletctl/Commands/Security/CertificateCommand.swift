@@ -93,7 +93,7 @@ enum CertificateCommand {
           deadline: invocation.timeout
         )
       }
-    } catch let error as ClientError where error.goText.hasSuffix("user name not found") {
+    } catch let error as ClientError where error.code == .userNotFound {
       throw Failure(error).adding("create the user with `martletctl user add NAME --no-password`")
     }
   }

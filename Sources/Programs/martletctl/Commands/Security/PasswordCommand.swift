@@ -2,6 +2,7 @@ import MartletClient
 import MartletFlags
 import MartletKeyTools
 import MartletProto
+import MartletRPC
 
 /// `user passwd`. For a user who was created without a password, etcd's call succeeds and changes nothing.
 enum PasswordCommand {
@@ -47,7 +48,7 @@ enum PasswordCommand {
         metadata: [("martlet-require-password", "true")]
       )
     } catch {
-      guard error.message == "martlet: the user has no password" else { throw error }
+      guard error.kind == .userWithoutPassword else { throw error }
       throw refusal(user)
     }
   }
@@ -63,7 +64,7 @@ enum PasswordCommand {
         try await connection.call("Auth/Authenticate", request, isRead: true)
       return false
     } catch {
-      return error.message == ClientError.noPasswordText
+      return error.kind == .loginWithoutPassword
     }
   }
 

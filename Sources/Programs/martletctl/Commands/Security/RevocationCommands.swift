@@ -1,3 +1,4 @@
+import MartletBase
 import MartletClient
 import MartletCredentials
 import MartletFiles
@@ -194,7 +195,7 @@ enum RevocationCommands {
       try await invocation.call(API.authStatus)
       return false
     } catch {
-      return "\(error)".contains("certificate")
+      return (error as? ClientError)?.fault?.kind == .tls
     }
   }
 

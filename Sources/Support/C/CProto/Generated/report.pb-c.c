@@ -31,6 +31,18 @@ void   martletpb__member_report__init
   static const Martletpb__MemberReport init_value = MARTLETPB__MEMBER_REPORT__INIT;
   *message = init_value;
 }
+void   martletpb__memory_report__init
+                     (Martletpb__MemoryReport         *message)
+{
+  static const Martletpb__MemoryReport init_value = MARTLETPB__MEMORY_REPORT__INIT;
+  *message = init_value;
+}
+void   martletpb__handshake_failure__init
+                     (Martletpb__HandshakeFailure         *message)
+{
+  static const Martletpb__HandshakeFailure init_value = MARTLETPB__HANDSHAKE_FAILURE__INIT;
+  *message = init_value;
+}
 void   martletpb__operation_report__init
                      (Martletpb__OperationReport         *message)
 {
@@ -260,7 +272,7 @@ const ProtobufCMessageDescriptor martletpb__cluster_report_response__descriptor 
   (ProtobufCMessageInit) martletpb__cluster_report_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__observed_member__field_descriptors[8] =
+static const ProtobufCFieldDescriptor martletpb__observed_member__field_descriptors[9] =
 {
   {
     "listed",
@@ -358,9 +370,22 @@ static const ProtobufCFieldDescriptor martletpb__observed_member__field_descript
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "failure_kind",
+    9,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__ObservedMember, failure_kind),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__observed_member__field_indices_by_name[] = {
   3,   /* field[3] = failure */
+  8,   /* field[8] = failure_kind */
   1,   /* field[1] = is_reachable */
   0,   /* field[0] = listed */
   2,   /* field[2] = report */
@@ -372,7 +397,7 @@ static const unsigned martletpb__observed_member__field_indices_by_name[] = {
 static const ProtobufCIntRange martletpb__observed_member__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 8 }
+  { 0, 9 }
 };
 const ProtobufCMessageDescriptor martletpb__observed_member__descriptor =
 {
@@ -382,14 +407,14 @@ const ProtobufCMessageDescriptor martletpb__observed_member__descriptor =
   "Martletpb__ObservedMember",
   "martletpb",
   sizeof(Martletpb__ObservedMember),
-  8,
+  9,
   martletpb__observed_member__field_descriptors,
   martletpb__observed_member__field_indices_by_name,
   1,  martletpb__observed_member__number_ranges,
   (ProtobufCMessageInit) martletpb__observed_member__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[36] =
+static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[40] =
 {
   {
     "leader_ID",
@@ -823,6 +848,54 @@ static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "memory",
+    110,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemberReport, memory),
+    &martletpb__memory_report__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "recent_crashes",
+    111,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemberReport, recent_crashes),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "handshake_failures",
+    112,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Martletpb__MemberReport, n_handshake_failures),
+    offsetof(Martletpb__MemberReport, handshake_failures),
+    &martletpb__handshake_failure__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "failing_tasks",
+    113,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_BYTES,
+    offsetof(Martletpb__MemberReport, n_failing_tasks),
+    offsetof(Martletpb__MemberReport, failing_tasks),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__member_report__field_indices_by_name[] = {
   19,   /* field[19] = advertised_peer_URLs */
@@ -844,16 +917,20 @@ static const unsigned martletpb__member_report__field_indices_by_name[] = {
   6,   /* field[6] = disk_free_bytes */
   30,   /* field[30] = divergence */
   22,   /* field[22] = encryption_key_file */
+  39,   /* field[39] = failing_tasks */
+  38,   /* field[38] = handshake_failures */
   10,   /* field[10] = is_repairing */
   31,   /* field[31] = kept_files */
   0,   /* field[0] = leader_ID */
   9,   /* field[9] = leader_priority */
   23,   /* field[23] = log_directory */
+  36,   /* field[36] = memory */
   28,   /* field[28] = mismatch */
   12,   /* field[12] = offered_level */
   35,   /* field[35] = operations */
   5,   /* field[5] = quota_bytes */
   1,   /* field[1] = raft_term */
+  37,   /* field[37] = recent_crashes */
   21,   /* field[21] = recorded_time */
   24,   /* field[24] = runs_in_pod */
   27,   /* field[27] = safeguards */
@@ -862,7 +939,7 @@ static const unsigned martletpb__member_report__field_indices_by_name[] = {
   29,   /* field[29] = uncompared_IDs */
   25,   /* field[25] = unserved_client_URLs */
 };
-static const ProtobufCIntRange martletpb__member_report__number_ranges[8 + 1] =
+static const ProtobufCIntRange martletpb__member_report__number_ranges[9 + 1] =
 {
   { 1, 0 },
   { 40, 19 },
@@ -872,7 +949,8 @@ static const ProtobufCIntRange martletpb__member_report__number_ranges[8 + 1] =
   { 80, 32 },
   { 90, 33 },
   { 100, 35 },
-  { 0, 36 }
+  { 110, 36 },
+  { 0, 40 }
 };
 const ProtobufCMessageDescriptor martletpb__member_report__descriptor =
 {
@@ -882,11 +960,217 @@ const ProtobufCMessageDescriptor martletpb__member_report__descriptor =
   "Martletpb__MemberReport",
   "martletpb",
   sizeof(Martletpb__MemberReport),
-  36,
+  40,
   martletpb__member_report__field_descriptors,
   martletpb__member_report__field_indices_by_name,
-  8,  martletpb__member_report__number_ranges,
+  9,  martletpb__member_report__number_ranges,
   (ProtobufCMessageInit) martletpb__member_report__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__memory_report__field_descriptors[10] =
+{
+  {
+    "limit_bytes",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemoryReport, limit_bytes),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "anonymous_bytes",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemoryReport, anonymous_bytes),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "mapped_bytes",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemoryReport, mapped_bytes),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "key_index_bytes",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemoryReport, key_index_bytes),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "lease_bytes",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemoryReport, lease_bytes),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "memtable_bytes",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemoryReport, memtable_bytes),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "log_bytes",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemoryReport, log_bytes),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "cache_bytes",
+    8,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemoryReport, cache_bytes),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "client_bytes",
+    9,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemoryReport, client_bytes),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "closed_connections",
+    10,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemoryReport, closed_connections),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__memory_report__field_indices_by_name[] = {
+  1,   /* field[1] = anonymous_bytes */
+  7,   /* field[7] = cache_bytes */
+  8,   /* field[8] = client_bytes */
+  9,   /* field[9] = closed_connections */
+  3,   /* field[3] = key_index_bytes */
+  4,   /* field[4] = lease_bytes */
+  0,   /* field[0] = limit_bytes */
+  6,   /* field[6] = log_bytes */
+  2,   /* field[2] = mapped_bytes */
+  5,   /* field[5] = memtable_bytes */
+};
+static const ProtobufCIntRange martletpb__memory_report__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 10 }
+};
+const ProtobufCMessageDescriptor martletpb__memory_report__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.MemoryReport",
+  "MemoryReport",
+  "Martletpb__MemoryReport",
+  "martletpb",
+  sizeof(Martletpb__MemoryReport),
+  10,
+  martletpb__memory_report__field_descriptors,
+  martletpb__memory_report__field_indices_by_name,
+  1,  martletpb__memory_report__number_ranges,
+  (ProtobufCMessageInit) martletpb__memory_report__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__handshake_failure__field_descriptors[2] =
+{
+  {
+    "member_ID",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__HandshakeFailure, member_id),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "failure",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__HandshakeFailure, failure),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__handshake_failure__field_indices_by_name[] = {
+  1,   /* field[1] = failure */
+  0,   /* field[0] = member_ID */
+};
+static const ProtobufCIntRange martletpb__handshake_failure__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor martletpb__handshake_failure__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.HandshakeFailure",
+  "HandshakeFailure",
+  "Martletpb__HandshakeFailure",
+  "martletpb",
+  sizeof(Martletpb__HandshakeFailure),
+  2,
+  martletpb__handshake_failure__field_descriptors,
+  martletpb__handshake_failure__field_indices_by_name,
+  1,  martletpb__handshake_failure__number_ranges,
+  (ProtobufCMessageInit) martletpb__handshake_failure__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor martletpb__operation_report__field_descriptors[3] =

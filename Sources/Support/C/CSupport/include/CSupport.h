@@ -9,6 +9,9 @@
 extern "C" {
 #endif
 
+/// The commit of this build; empty if it is unknown.
+const char *martlet_commit(void);
+
 /// The CRC32C (Castagnoli polynomial, reflected) of `length` bytes at `data`, continued from
 /// `seed`: the checksum of what came before, or 0 at the start. So
 /// `crc(crc(0, a), b) == crc(0, a + b)`, which is also the convention of Go's `crc32.Update`.

@@ -24,6 +24,8 @@ typedef struct Martletpb__ClusterReportRequest Martletpb__ClusterReportRequest;
 typedef struct Martletpb__ClusterReportResponse Martletpb__ClusterReportResponse;
 typedef struct Martletpb__ObservedMember Martletpb__ObservedMember;
 typedef struct Martletpb__MemberReport Martletpb__MemberReport;
+typedef struct Martletpb__MemoryReport Martletpb__MemoryReport;
+typedef struct Martletpb__HandshakeFailure Martletpb__HandshakeFailure;
 typedef struct Martletpb__OperationReport Martletpb__OperationReport;
 typedef struct Martletpb__SafeguardsReport Martletpb__SafeguardsReport;
 typedef struct Martletpb__SafeguardFlag Martletpb__SafeguardFlag;
@@ -82,10 +84,11 @@ struct  Martletpb__ObservedMember
   protobuf_c_boolean was_never_reached;
   ProtobufCBinaryData version;
   protobuf_c_boolean runs_etcd;
+  ProtobufCBinaryData failure_kind;
 };
 #define MARTLETPB__OBSERVED_MEMBER__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__observed_member__descriptor) \
-    , NULL, 0, NULL, {0,NULL}, 0, 0, {0,NULL}, 0 }
+    , NULL, 0, NULL, {0,NULL}, 0, 0, {0,NULL}, 0, {0,NULL} }
 
 
 struct  Martletpb__MemberReport
@@ -135,10 +138,46 @@ struct  Martletpb__MemberReport
   ProtobufCBinaryData credentials_failure;
   size_t n_operations;
   Martletpb__OperationReport **operations;
+  Martletpb__MemoryReport *memory;
+  uint64_t recent_crashes;
+  size_t n_handshake_failures;
+  Martletpb__HandshakeFailure **handshake_failures;
+  size_t n_failing_tasks;
+  ProtobufCBinaryData *failing_tasks;
 };
 #define MARTLETPB__MEMBER_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__member_report__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0, 0,NULL, 0, 0, 0, {0,NULL}, 0, {0,NULL}, {0,NULL}, NULL, NULL, 0, {0,NULL}, NULL, 0,NULL, {0,NULL}, NULL, 0,NULL, 0,NULL, 0, {0,NULL}, {0,NULL}, 0, 0,NULL, NULL, 0,NULL, NULL, 0,NULL, {0,NULL}, 0,NULL }
+    , 0, 0, 0, 0, 0, 0, 0, 0,NULL, 0, 0, 0, {0,NULL}, 0, {0,NULL}, {0,NULL}, NULL, NULL, 0, {0,NULL}, NULL, 0,NULL, {0,NULL}, NULL, 0,NULL, 0,NULL, 0, {0,NULL}, {0,NULL}, 0, 0,NULL, NULL, 0,NULL, NULL, 0,NULL, {0,NULL}, 0,NULL, NULL, 0, 0,NULL, 0,NULL }
+
+
+struct  Martletpb__MemoryReport
+{
+  ProtobufCMessage base;
+  int64_t limit_bytes;
+  int64_t anonymous_bytes;
+  int64_t mapped_bytes;
+  int64_t key_index_bytes;
+  int64_t lease_bytes;
+  int64_t memtable_bytes;
+  int64_t log_bytes;
+  int64_t cache_bytes;
+  int64_t client_bytes;
+  uint64_t closed_connections;
+};
+#define MARTLETPB__MEMORY_REPORT__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__memory_report__descriptor) \
+    , 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 }
+
+
+struct  Martletpb__HandshakeFailure
+{
+  ProtobufCMessage base;
+  uint64_t member_id;
+  ProtobufCBinaryData failure;
+};
+#define MARTLETPB__HANDSHAKE_FAILURE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__handshake_failure__descriptor) \
+    , 0, {0,NULL} }
 
 
 struct  Martletpb__OperationReport
@@ -275,6 +314,12 @@ void   martletpb__observed_member__init
 /* Martletpb__MemberReport methods */
 void   martletpb__member_report__init
                      (Martletpb__MemberReport         *message);
+/* Martletpb__MemoryReport methods */
+void   martletpb__memory_report__init
+                     (Martletpb__MemoryReport         *message);
+/* Martletpb__HandshakeFailure methods */
+void   martletpb__handshake_failure__init
+                     (Martletpb__HandshakeFailure         *message);
 /* Martletpb__OperationReport methods */
 void   martletpb__operation_report__init
                      (Martletpb__OperationReport         *message);
@@ -316,6 +361,12 @@ typedef void (*Martletpb__ObservedMember_Closure)
 typedef void (*Martletpb__MemberReport_Closure)
                  (const Martletpb__MemberReport *message,
                   void *closure_data);
+typedef void (*Martletpb__MemoryReport_Closure)
+                 (const Martletpb__MemoryReport *message,
+                  void *closure_data);
+typedef void (*Martletpb__HandshakeFailure_Closure)
+                 (const Martletpb__HandshakeFailure *message,
+                  void *closure_data);
 typedef void (*Martletpb__OperationReport_Closure)
                  (const Martletpb__OperationReport *message,
                   void *closure_data);
@@ -353,6 +404,8 @@ extern const ProtobufCMessageDescriptor martletpb__cluster_report_request__descr
 extern const ProtobufCMessageDescriptor martletpb__cluster_report_response__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__observed_member__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__member_report__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__memory_report__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__handshake_failure__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__operation_report__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__safeguards_report__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__safeguard_flag__descriptor;

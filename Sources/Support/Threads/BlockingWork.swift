@@ -1,14 +1,13 @@
 import MartletBase
-import MartletThreads
 
 /// Runs work that reads a backup on a thread of its own.
-enum BlockingWork {
+package enum BlockingWork {
   /// How long cancelled work may take to return. A read from a hung network file system never does.
   private static let abandonAfter = Duration.seconds(2)
 
   /// Cancelling the task calls `interrupt`. If `body` does not return soon after that, its thread is abandoned, and this
   /// throws `CancellationError`.
-  static func run<Value: Sendable>(
+  package static func run<Value: Sendable>(
     name: String,
     interrupt: @Sendable () -> Void = {},
     _ body: @escaping @Sendable () throws -> Value

@@ -1,0 +1,46 @@
+import MartletBase
+import MartletLease
+import MartletMember
+package import MartletProto
+import MartletReplica
+import MartletStorage
+import MartletTelemetry
+import Synchronization
+
+/// The memory and the crashes of a member's process, for its report and its metrics. Thread-safe.
+package final class ProcessReporter: Sendable {
+  package let crashes: CrashRecord
+  private let query: SharedQuery<Martletpb.MemoryReport>
+  private let latest = Mutex(Martletpb.MemoryReport())
+
+  /// A busy replica or event loop must not delay a report or a scrape.
+  private static let timeout: Duration = .milliseconds(250)
+
+  package init(_ shared: MemberContext, _ loops: LoopTable) {
+    crashes = CrashRecord(in: shared.settings.dataDirectory, shared.local.tasks)
+    query = SharedQuery { complete in
+      Task {
+        guard var report = await shared.local.replica.call(.memory()) else { return complete(nil) }
+        let connections = await loops.connectionMemory()
+        report.clientBytes = Int64(connections.bytes)
+        report.closedConnections = UInt64(connections.closedCount)
+        report.leaseBytes = Int64(shared.leases.memoryBytes)
+        report.cacheBytes = Int64(shared.base.cachedBytes)
+        complete(report)
+      }
+    }
+  }
+
+  /// After a timeout, the holders have their last known sizes.
+  package func memory() async -> Martletpb.MemoryReport {
+    if let held = await query.value(within: Self.timeout) { latest.withLock { $0 = held } }
+    var report: Martletpb.MemoryReport = latest.withLock { $0 }
+    report.limitBytes = Int64(MemoryBudget.process.limitBytes ?? 0)
+    report.anonymousBytes = Int64(Heap.anonymousBytes)
+    report.mappedBytes = max(
+      0,
+      Int64(ProcessMetrics.memoryBytes()?.resident ?? 0) - report.anonymousBytes
+    )
+    return report
+  }
+}
