@@ -4,6 +4,7 @@ Debian's glibc is compiled with -fpie, so its "short" loads reach only the first
 counted from the start of the table's first page. lld truncates a larger offset without an error."""
 
 import pathlib
+import shutil
 import struct
 import tempfile
 from collections.abc import Iterator, Sequence
@@ -87,8 +88,7 @@ def link_for_arm64(program: pathlib.Path, arguments: Sequence[str | pathlib.Path
         order, candidate = pathlib.Path(folder, "order.s"), pathlib.Path(folder, "program")
 
         def link() -> Program:
-            # The build ID must not depend on the paths in debug information and local symbols.
-            output("clang", order, *arguments, "-Wl,--emit-relocs,--strip-debug,--discard-all", "-o", candidate)
+            output("clang", order, *arguments, "-Wl,--emit-relocs,--discard-locals", "-o", candidate)
             return Program(candidate)
 
         order.touch()
@@ -98,4 +98,4 @@ def link_for_arm64(program: pathlib.Path, arguments: Sequence[str | pathlib.Path
         if wrong := sorted({load.symbol for load in link().wrong_loads()}):
             fail(f"{program.name}: {len(wrong)} entries of the global offset table are out of range, such as "
                  f"{wrong[0]}; compile the code that uses them with -fPIC")
-        output(output("clang", "-print-prog-name=llvm-objcopy").strip(), "--strip-all", candidate, program)
+        shutil.move(candidate, program)

@@ -1,6 +1,7 @@
 """The programs that people install, and how they are built and called."""
 
 import functools
+import os
 import pathlib
 import re
 import subprocess
@@ -28,8 +29,16 @@ def output(*command, folder: str | None = None) -> str:
     return done.stdout
 
 
+def commit() -> str:
+    """Empty outside of a clone, and if tracked files have changed."""
+    if not (ROOT / ".git").exists() or output("git", "-C", ROOT, "status", "--porcelain", "--untracked-files=no"):
+        return ""
+    return output("git", "-C", ROOT, "rev-parse", "HEAD")[:12]
+
+
 def build(*options, root: pathlib.Path = ROOT) -> pathlib.Path:
     """Builds the programs without the simulator's injected bugs; returns the directory that they are in."""
+    os.environ.setdefault("MARTLET_COMMIT", commit())
     # The checkout's own build has other flags, and would be compiled again.
     scratch = root / (".build/packaged" if root == ROOT else ".build")
     command = ["swift", "build", "-c", "release", "--package-path", root, "--scratch-path", scratch,

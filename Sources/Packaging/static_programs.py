@@ -6,6 +6,7 @@ import re
 import shlex
 
 from arm64_link import link_for_arm64
+from line_tables import split_line_tables
 from programs import PROGRAMS, ROOM, ROOT, fail, output
 
 SWIFT_LIBRARIES = ["swiftCore", "swift_Concurrency", "swift_StringProcessing", "swift_RegexParser", "swiftRegexBuilder",
@@ -28,16 +29,17 @@ def object_files(build: pathlib.Path, program: str) -> list[str]:
     return sorted(shlex.split(listing.read_text()))
 
 
-def link_static_programs(build: pathlib.Path, folder: pathlib.Path) -> None:
-    """Writes them to `folder`, without symbols."""
+def link_static_programs(build: pathlib.Path, folder: pathlib.Path, symbols: pathlib.Path | None = None) -> None:
+    """Writes them to `folder`, and their line tables to `symbols`."""
     target = json.loads(output("swiftc", "-print-target-info", "-static-executable"))
     runtime = pathlib.Path(target["paths"]["runtimeResourcePath"], "linux")
     for program in PROGRAMS:
         link_static_program(folder / program, runtime / target["target"]["arch"] / "swiftrt.o",
-                            *object_files(build, program), f"-L{runtime}", *(f"-l{name}" for name in SWIFT_LIBRARIES))
+                            *object_files(build, program), f"-L{runtime}", *(f"-l{name}" for name in SWIFT_LIBRARIES),
+                            "-Wl,--wrap=pthread_create", symbols=symbols)
 
 
-def link_static_program(program: pathlib.Path, *inputs: str | pathlib.Path) -> None:
+def link_static_program(program: pathlib.Path, *inputs: str | pathlib.Path, symbols: pathlib.Path | None = None) -> None:
     # swiftc cannot link a static program that is position-independent, which address randomization needs.
     arguments = ["-static-pie", "-fuse-ld=lld", "-O2", "-fPIE", ROOM / "static_support.c", *inputs,
                  *(f"-l{name}" for name in [*system_libraries(), "stdc++", "m"]),
@@ -48,4 +50,5 @@ def link_static_program(program: pathlib.Path, *inputs: str | pathlib.Path) -> N
     if output("clang", *arguments, "-dumpmachine").startswith("aarch64"):
         link_for_arm64(program, arguments)
     else:
-        output("clang", *arguments, "-Wl,--strip-all", "-o", program)
+        output("clang", *arguments, "-o", program)
+    split_line_tables(program, program, symbols)
