@@ -97,6 +97,7 @@ NOTES = {
     "member replace": "removes a dead member and prepares for its successor ([guide](../../Guides/membership.md#replace-a-machine))",
     "status": "a verdict on the cluster, with the remedy for each problem; exits with 0, 1 or 2 ([guide](../../Guides/monitoring.md#cluster-status))",
     "top": "live rates per member: reads, writes and applied entries per second, and replication lag; with `--by`, the heaviest clients, users, prefixes or methods ([guide](../../Guides/load.md))",
+    "debug bundle": "the status, settings, metrics and load of all members in one file ([guide](../../Guides/troubleshooting.md#report-a-bug))",
     "slow": "recent slow requests, with their clients and where the time went ([guide](../../Guides/load.md#slow-requests))",
     "get --stream": "as in 3.7", "member list --consistency": "as in 3.6", "options": "as in 3.7",
     "downgrade validate": "as in 3.6", "downgrade enable": "as in 3.6", "downgrade cancel": "as in 3.6",

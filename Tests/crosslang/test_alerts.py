@@ -59,6 +59,7 @@ KEYS = {"limit": "prefix:a", "resource": "keys"}
 RATE = {"limit": "user:b", "resource": "rate"}
 USED = series("martlet_limit_used", **KEYS)
 REJECTIONS = series("martlet_limit_rejections_total", **RATE)
+LEASES = series("martlet_memory_held_bytes", holder="leases")
 
 # A healthy cluster, the standby of an idle one, and another program in trouble. One sample per minute, from time 0.
 HEALTHY = {
@@ -76,6 +77,10 @@ HEALTHY = {
     ALARM: steady(0), standby("etcd_debugging_server_alarms", server_id="a", alarm_type="NOSPACE"): steady(1),
     REPAIRS: steady(2), series("martlet_repair_in_progress"): steady(0), EXPIRY: steady(31 * DAY),
     series("martlet_settings_unusable"): steady(0),
+    series("martlet_memory_limit_bytes"): steady(100), series("martlet_memory_held_bytes", holder="caches"): steady(50),
+    series("martlet_memory_held_bytes", holder="key_index"): steady(30), LEASES: steady(9),
+    series("martlet_memory_closed_connections_total"): steady(5), series("martlet_recent_crashes"): steady(2),
+    series("martlet_tasks_failing"): lately(0, 1, 3), series("martlet_peer_handshakes_failing"): lately(0, 1, 3),
     series("martlet_backup_uploading"): steady(1), series("martlet_backup_uploading", "b"): steady(0),
     series("martlet_backup_lag_seconds"): steady(50), series("martlet_backup_failing"): steady(0),
     series("martlet_backup_gaps_total"): steady(1), series("martlet_backup_verification_failed"): steady(0),
@@ -107,6 +112,12 @@ SCENARIOS: list[tuple[dict[str, str], str]] = [
     ({series("etcd_server_proposals_pending"): steady(1100)}, "ProposalsPending"),
     ({FAST_SYNCS: rising(90)}, "SlowDisk"),
     ({series("process_open_fds"): steady(810)}, "FileDescriptorsLow"),
+    ({LEASES: steady(11)}, "MemoryLow"),
+    ({series("martlet_memory_limit_bytes"): steady(0)}, ""),
+    ({series("martlet_memory_closed_connections_total"): lately(5, 6, 5)}, "ConnectionsClosed"),
+    ({series("martlet_recent_crashes"): lately(2, 3, 1)}, "RepeatedRestarts"),
+    ({series("martlet_tasks_failing"): steady(1)}, "TaskFailing"),
+    ({series("martlet_peer_handshakes_failing"): steady(1)}, "PeerHandshakeFailing"),
     ({HISTORY: steady(310)}, "QuotaNearlyFull"),
     ({HISTORY: steady(460)}, "QuotaNearlyFull QuotaFull"),
     ({QUOTA: steady(0)}, ""),
@@ -173,6 +184,12 @@ def test_each_alert_fires_when_it_should_and_only_then(tmp_path):
     done = run_scenarios(SCENARIOS, tmp_path)
     assert done.returncode == 0, done.stdout
     assert "MartletMemberDown" in run_scenarios([({series("up"): steady(0)}, "")], tmp_path).stdout
+
+
+def test_each_alert_links_to_a_section_of_the_manual():
+    for rule in ALERTS:
+        page, _, section = rule["annotations"]["runbook"].partition("#")
+        assert f"#-{section}\n" in (ROOT / "Sources/Guides" / page).read_text().lower().replace(" ", "-") or not section
 
 
 def dashboard_queries() -> list[str]:

@@ -36,6 +36,7 @@ TRIED_IN = {
     "test_read_replicas.py": ["member add --read-replica"],
     "test_standby.py": ["standby status", "standby promote"],
     "test_load.py": ["slow"],
+    "diagnostics/test_bundle.py": ["debug bundle"],
     "test_status.py": ["status"],
     "settings/test_setting_effects.py": ["setting list", "setting set", "setting unset"],
     "test_limits.py": ["limit set", "limit list", "limit remove"],

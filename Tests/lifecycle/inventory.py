@@ -13,7 +13,7 @@ from lifecycle.operations import OPERATIONS
 IN_BEGINNINGS = "martlet init, martletutl migrate take-over"
 OMITTED = {
     "changes no cluster": """
-        get, ls, watch, search, export, history, diff, lease list, lease timetolive, status, top,
+        get, ls, watch, search, export, history, diff, lease list, lease timetolive, status, top, debug bundle,
         slow, usage, endpoint hashkv, endpoint health, endpoint status, member list, setting list,
         limit list, alarm list, snapshot save, snapshot status, standby status, auth status,
         user get, user list, role get, role list, certificate list, token list,

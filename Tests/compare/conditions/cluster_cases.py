@@ -1,5 +1,7 @@
 """The cases with three members."""
 
+import signal
+
 from conditions.case import REQUEST_ROWS, Case, Setup, rate_rows
 from conditions.deployment import Deployment, Figures
 
@@ -86,10 +88,10 @@ def lease_expiry(servers: Deployment) -> Figures:
                          total=servers.size.count(100_000), at="leader")
 
 
-def failover(servers: Deployment) -> Figures:
+def failover(servers: Deployment, fatal: signal.Signals = signal.SIGKILL) -> Figures:
     # Not in the cluster's first moments, which are busy with its own setup.
     before = servers.drive("put", seconds=1, clients=1)
-    return before | servers.drive("failover", seconds=0.3, kills=True)
+    return before | servers.drive("failover", seconds=0.3, kills=True, signal=int(fatal))
 
 
 PUTS = "puts of 256 bytes, 256 clients"
@@ -129,6 +131,8 @@ CASES = [
          seconds=25),
     Case("failover", "SIGKILL of the leader while one client writes at a follower",
          Setup(None, 0, is_restored=True), failover, {"write_max_ms": "longest pause in writes, ms"}),
+    Case("failover-trap", "the same with SIGILL, the signal of a Swift trap", Setup(None, 0, is_restored=True),
+         lambda servers: failover(servers, signal.SIGILL), {"write_max_ms": "longest pause in writes, ms"}),
     Case("lease-expiry", "leases that expire in the same second", Setup(None, 0, is_restored=True),
          lease_expiry, rate_rows("lease") | {"leases": "leases granted"}, seconds=10),
     Case("delete-prefix", "deletion of a prefix with 2 million keys",

@@ -116,3 +116,21 @@ def test_a_standby_follows_revocations_and_rotations_and_is_promoted(tmp_path):
         assert not old.is_accepted(standby)
         site.join("t")
         Operator(site).wait_until_healthy()
+
+
+def test_a_standby_replaces_its_administrators_revoked_certificate(tmp_path):
+    backup, key = tmp_path / "backup", tmp_path / "recovery.key"
+    backup.mkdir()
+    with ManagedCluster(1, flags=[f"--backup-url=file://{backup}"]) as primary, ManagedCluster(0) as site:
+        primary.ctl("authority", "recovery-key", str(key))
+        stolen = issue(primary, "root", tmp_path / "stolen")
+        wait_for_backup(backup, revision(primary, "load", "v"))
+        standby = site.member("s", flags=[f"--standby-of=file://{backup}", f"--recovery-key-file={key}"]).start()
+        assert stolen.is_accepted(standby)
+        primary.ctl("certificate", "revoke", "--user=root", "--yes")
+        wait_until_rejected(stolen, standby)
+        primary.members[0].kill()
+        site.eventually("standby", "status")
+        site.ctl("standby", "promote", "--yes")
+        site.ctl("put", "load", "promoted")
+        assert not stolen.is_accepted(standby)

@@ -4,7 +4,10 @@ import base64
 import contextlib
 import json
 import os
+import re
+import resource
 import socket
+import subprocess
 import urllib.request
 from collections.abc import Callable, Iterator
 
@@ -12,7 +15,8 @@ import pytest
 import websocket_client
 from cluster_load import eventually
 from semantics import Server, WatchStream
-from support.memory_limit import confine, nested_group
+from support.memory_limit import LIMIT_BYTES, confine, nested_group
+from support.status import Operator
 from support.unlinted import DATA, RawClient, frame
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.root, pytest.mark.may_skip("cgroup")]
@@ -141,3 +145,33 @@ def test_many_stalled_connections(server, connect: Callable):
         stream = light.open("/etcdserverpb.KV/Range")
         light.send(stream, server.pb.RangeRequest(key=b"last").SerializeToString())
         assert b"value" in next(light.messages(stream))
+
+
+def test_the_process_and_its_sockets_stay_within_the_limit(server):
+    """cgroup v2 counts both, also the sockets that the process has closed."""
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    with contextlib.ExitStack() as stack:
+        for _ in range(2000):
+            with contextlib.suppress(ConnectionError):
+                stack.enter_context(unread_json_watch(server))
+        for _ in range(30):
+            put(server, b"k", os.urandom(20_000))
+        Operator(server).wait_for_code("connections-closed")
+        assert server.metric("martlet_memory_closed_connections_total") > 0
+        sockets = subprocess.check_output(["ss", "-tamn", f"sport = :{server.port}"], text=True)
+        assert sockets.count("FIN-WAIT-1") == 0
+        assert server.anonymous_bytes() + sum(map(int, re.findall(r",w(\d+)", sockets))) < LIMIT_BYTES
+
+
+@pytest.mark.parametrize("has_lease", [False, True])
+def test_status_warns_while_the_member_can_still_restart(server, has_lease):
+    pb, operator = server.pb, Operator(server)
+    lease = server.lease.LeaseGrant(pb.LeaseGrantRequest(TTL=3600)).ID if has_lease else 0
+    while operator.status()["health"] == "healthy":
+        for _ in range(40):
+            puts = [pb.RequestOp(request_put=pb.PutRequest(key=os.urandom(400), lease=lease)) for _ in range(128)]
+            eventually("a write", lambda puts=puts: server.kv.Txn(pb.TxnRequest(success=puts), timeout=10))
+    assert [problem["code"] for problem in operator.status()["problems"]] == ["memory-low"]
+    server.kill()
+    server.start()
+    put(server, b"last", b"value")

@@ -62,7 +62,7 @@ class RelayedMember(Member):
 
     def command(self) -> list[str]:
         flag = "--listen-peer-urls="
-        return [f"{flag}http://127.0.0.1:{self.hidden_port}" if word.startswith(flag) else word
+        return [f"{word.partition('://')[0]}://127.0.0.1:{self.hidden_port}" if word.startswith(flag) else word
                 for word in super().command()]
 
     def close(self) -> None:

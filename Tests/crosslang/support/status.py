@@ -66,6 +66,14 @@ class Operator:
             return report
         return eventually("a Healthy status", healthy, WAIT_SECONDS, pause=0.2)
 
+    def wait_for_code(self, code: str) -> dict:
+        """Waits for a problem of any severity."""
+        def problem() -> dict:
+            problems = {problem["code"]: problem for problem in self.status()["problems"]}
+            assert code in problems, problems
+            return problems[code]
+        return eventually(f"{code} in the status", problem, WAIT_SECONDS, pause=0.2)
+
     def wait_for_problem(self, summary: str, *steps: str) -> dict:
         """Waits until this problem, with these steps, keeps the cluster from being Healthy."""
         def problem() -> dict:

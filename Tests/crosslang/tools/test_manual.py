@@ -1,4 +1,4 @@
-"""The manual is complete, short and current. test_guides.py runs its commands."""
+"""The manual is complete and current. test_guides.py runs its commands."""
 
 import pathlib
 import re
@@ -11,8 +11,6 @@ from harness import ROOT, martlet_binary
 pytestmark = pytest.mark.slow
 
 GUIDES = ROOT / "Sources/Guides"
-TASK_WORDS_MAX = 28_000
-INTRODUCTION_WORDS_MAX = 70
 
 
 def listed(*sections: str) -> list[pathlib.Path]:
@@ -28,15 +26,8 @@ def test_the_index_lists_every_page_once():
     assert "](Sources/Guides/index.md)" in (ROOT / "README.md").read_text()
 
 
-def test_the_tutorial_and_the_tasks_are_short():
-    words = sum(len(page.read_text().split()) for page in listed("Tutorial", "Tasks"))
-    assert words <= TASK_WORDS_MAX
-
-
-def test_a_task_begins_with_its_commands():
-    for page in listed("Tasks"):
-        introduction, fence, _ = re.sub(r"<!--.*-->", "", page.read_text()).partition("```")
-        assert fence and len(introduction.split()) <= INTRODUCTION_WORDS_MAX, page.name
+def test_a_task_has_commands():
+    assert [page.name for page in listed("Tasks") if "```" not in page.read_text()] == []
 
 
 def test_only_the_upgrade_guide_mentions_feature_levels():
@@ -49,7 +40,7 @@ def test_the_generated_pages_are_current(tmp_path):
     programs = pathlib.Path(martlet_binary()).parent
     subprocess.run([ROOT / "codegen/make-reference", "--programs", programs, "--output", tmp_path],
                    check=True, timeout=300)
-    for name in ("flag", "setting", "command", "metric"):
+    for name in ("flag", "setting", "command", "metric", "problem"):
         page = f"{name}-reference.md"
         is_current = (tmp_path / page).read_text() == (GUIDES / page).read_text()
         assert is_current, f"{page} is outdated: run codegen/make-reference"

@@ -28,6 +28,13 @@ function database(member) {
     element("small", {}, `${size(member.databaseBytesInUse)} in use`));
 }
 
+function memory(member) {
+  const { anonymous_bytes: used, limit_bytes: limit, held_bytes: held } = observed(member.id)?.report?.memory ?? {};
+  if (!used || !limit) return "";
+  const holders = Object.entries(held).sort((one, other) => other[1] - one[1]).map(([name, bytes]) => `${name.replace("_", " ")}: ${size(bytes)}`);
+  return element("span", { className: "database", title: holders.join("\n") }, `${size(used)} of ${size(limit)}`, element("small", {}, holders[0]));
+}
+
 const command = (text) => element("code", {}, text);
 
 /** What to do about an alarm. */
@@ -85,10 +92,10 @@ export function open(main, about) {
 
   function showMembers({ members }) {
     list.replaceChildren(table(countOf(members.length, "member"), [
-      "name", "role", ["term", "number"], ["revision", "number"], ["lag", "number"], "database", ["latency", "number"], "version", "address",
+      "name", "role", ["term", "number"], ["revision", "number"], ["lag", "number"], "database", "memory", ["latency", "number"], "version", "address",
     ], members.map((member) => [
       element("b", {}, nameOf(member)), role(member), member.term ?? "", member.revision ? count(member.revision) : "",
-      member.isAnswering ? (member.behind ? countOf(member.behind, "entry", "entries") : "–") : "", database(member),
+      member.isAnswering ? (member.behind ? countOf(member.behind, "entry", "entries") : "–") : "", database(member), memory(member),
       member.isAnswering ? `${member.milliseconds.toFixed(1)} ms` : "", observed(member.id)?.version || (member.version ? `API ${member.version}` : ""),
       element("small", {}, member.endpoint ?? member.addresses.join(" ")),
     ])));

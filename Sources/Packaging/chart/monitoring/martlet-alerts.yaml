@@ -1,5 +1,5 @@
 # Prometheus alert rules for Martlet. They expect one scrape job per cluster, whose name contains "martlet" or "etcd".
-# The guide "Alerts, dashboard and tracing" (alerts.md) has the remedy for each alert.
+# The annotation `runbook` names the section of the manual (Sources/Guides) that has the remedy.
 groups:
   - name: martlet-availability
     rules:
@@ -10,6 +10,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not respond to scrapes."
           description: Run `martletctl status` to see how many more failures the cluster tolerates.
+          runbook: problem-reference.md#member-down
       - alert: MartletClusterDown
         expr: max by (job) (up{job=~".*(martlet|etcd).*"}) == 0
         for: 1m
@@ -17,6 +18,7 @@ groups:
         annotations:
           summary: "No member of {{ $labels.job }} responds to scrapes."
           description: Check the members' processes, and the network between them and Prometheus.
+          runbook: problem-reference.md#endpoint-unreachable
       # A standby never has a leader.
       - alert: MartletNoLeader
         expr: etcd_server_has_leader == 0 unless martlet_standby_following
@@ -25,6 +27,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no leader."
           description: The member is cut off, or the cluster has lost its quorum. Run `martletctl status`.
+          runbook: problem-reference.md#quorum-lost
       - alert: MartletPeerUnreachable
         expr: max by (job, Remote) (etcd_network_active_peers == bool 0 unless on (job, instance) martlet_standby_following) == 1
         for: 5m
@@ -32,6 +35,7 @@ groups:
         annotations:
           summary: "Member {{ $labels.Remote }} of {{ $labels.job }} is not connected to all of its peers."
           description: The member is down, or its peer port is unreachable. Run `martletctl status` with all endpoints.
+          runbook: problem-reference.md#peer-link-broken
       - alert: MartletFrequentLeaderChanges
         expr: max by (job) (increase(etcd_server_leader_changes_seen_total[15m])) > 4
         for: 5m
@@ -39,6 +43,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }} had {{ printf "%.0f" $value }} leader changes in 15 minutes.'
           description: Check the disks, the CPU load and the network between the members.
+          runbook: troubleshooting.md#no-leader
       - alert: MartletProposalsFailing
         expr: rate(etcd_server_proposals_failed_total[5m]) > 0
         for: 15m
@@ -46,6 +51,7 @@ groups:
         annotations:
           summary: "Writes keep failing on {{ $labels.instance }}."
           description: Run `martletctl status`, and check the member's log.
+          runbook: troubleshooting.md#no-leader
       - alert: MartletProposalsPending
         expr: etcd_server_proposals_pending > 1000
         for: 5m
@@ -53,6 +59,7 @@ groups:
         annotations:
           summary: "{{ $value }} writes are waiting on {{ $labels.instance }}."
           description: The cluster is overloaded, or a disk is slow.
+          runbook: troubleshooting.md#slow-requests
       - alert: MartletSlowDisk
         expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m])) > 0.5
         for: 10m
@@ -60,6 +67,7 @@ groups:
         annotations:
           summary: "The 99th percentile of log syncs on {{ $labels.instance }} is {{ humanizeDuration $value }}."
           description: Slow syncs delay writes and cause leader changes. Give the log a faster or a dedicated disk.
+          runbook: troubleshooting.md#slow-requests
       # Every process has these two metrics; the last one selects Martlet.
       - alert: MartletFileDescriptorsLow
         expr: process_open_fds / process_max_fds > 0.8 and martlet_feature_level
@@ -68,6 +76,40 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ humanizePercentage $value }} of its file descriptors."
           description: Raise the limit, or find the client that leaks connections.
+          runbook: load.md
+
+  - name: martlet-process
+    rules:
+      - alert: MartletMemoryLow
+        expr: sum without (holder) (martlet_memory_held_bytes{holder=~"key_index|leases"}) / (martlet_memory_limit_bytes > 0) >= 0.4
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Keys and leases take {{ humanizePercentage $value }} of the memory limit of {{ $labels.instance }}."
+          description: Delete keys, revoke leases and compact the history, or add memory.
+          runbook: problem-reference.md#memory-low
+      - alert: MartletConnectionsClosed
+        expr: increase(martlet_memory_closed_connections_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} closes client connections for lack of memory."
+          description: Find the clients in the member's log, or add memory.
+          runbook: problem-reference.md#connections-closed
+      - alert: MartletRepeatedRestarts
+        expr: max_over_time(martlet_recent_crashes[15m]) >= 3
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} restarted {{ $value }} times within an hour after a crash or a kill."
+          description: Look for a crash report, a lack of memory, or a failing liveness probe.
+          runbook: problem-reference.md#repeated-restarts
+      - alert: MartletTaskFailing
+        expr: martlet_tasks_failing > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A background task of {{ $labels.instance }} keeps failing."
+          description: "`martletctl status` shows the cause."
+          runbook: problem-reference.md#task-failing
 
   - name: martlet-storage
     rules:
@@ -78,6 +120,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ humanizePercentage $value }} of its quota."
           description: Compact the history, delete keys, or raise --quota-backend-bytes.
+          runbook: problem-reference.md#quota-low
       - alert: MartletQuotaFull
         expr: (martlet_store_live_bytes + martlet_store_history_bytes) / (etcd_server_quota_backend_bytes > 0) > 0.95
         for: 1m
@@ -85,6 +128,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ humanizePercentage $value }} of its quota."
           description: Writes are rejected at the quota. Compact the history, delete keys, or raise --quota-backend-bytes.
+          runbook: problem-reference.md#quota-low
       # Every member reports the alarms of the whole cluster. A standby only replays those of its primary.
       - alert: MartletAlarmRaised
         expr: max by (job, server_id, alarm_type) (etcd_debugging_server_alarms unless on (job, instance) martlet_standby_following) > 0
@@ -93,6 +137,7 @@ groups:
         annotations:
           summary: "The {{ $labels.alarm_type }} alarm is raised for member {{ $labels.server_id }} of {{ $labels.job }}."
           description: The cluster rejects writes. Run martletctl status for the remedy.
+          runbook: troubleshooting.md#disk
       - alert: MartletDiskNearlyFull
         expr: min without (use) (martlet_disk_free_bytes / martlet_disk_size_bytes) < 0.1
         for: 10m
@@ -100,6 +145,7 @@ groups:
         annotations:
           summary: "A disk of {{ $labels.instance }} has {{ humanizePercentage $value }} free."
           description: Free or add space on the disk of the data directory or of the log.
+          runbook: problem-reference.md#disk-low
       - alert: MartletDiskFull
         expr: min without (use) (martlet_disk_free_bytes) < 128 * 1024 * 1024
         for: 1m
@@ -107,12 +153,14 @@ groups:
         annotations:
           summary: "A disk of {{ $labels.instance }} has {{ humanize1024 $value }}B free."
           description: A member with a full disk rejects writes. Free or add space.
+          runbook: problem-reference.md#disk-low
       - alert: MartletMemberRepaired
         expr: increase(martlet_repairs_total[1d]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} began a repair within the last day (cause: {{ $labels.cause }})."
           description: Damage usually means a failing disk or bad memory. Check the machine.
+          runbook: problem-reference.md#member-repairing
       - alert: MartletRepairStuck
         expr: martlet_repair_in_progress == 1
         for: 10m
@@ -120,6 +168,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is damaged and serves no clients."
           description: Its repair has not finished. The member's log has the reason.
+          runbook: problem-reference.md#member-repairing
 
   - name: martlet-certificates
     rules:
@@ -130,12 +179,22 @@ groups:
         annotations:
           summary: "The {{ $labels.use }} of {{ $labels.instance }} expires in {{ humanizeDuration $value }}."
           description: "Replace the certificate of {{ $labels.subject }}. The member reloads it without a restart."
+          runbook: problem-reference.md#certificate-expiring
       - alert: MartletCertificateExpiresImminently
         expr: martlet_certificate_expiry_timestamp_seconds - time() < 3 * 86400
         labels: {severity: critical}
         annotations:
           summary: "The {{ $labels.use }} of {{ $labels.instance }} expires in {{ humanizeDuration $value }}."
           description: "Replace the certificate of {{ $labels.subject }}. New connections fail once it has expired."
+          runbook: problem-reference.md#certificate-expiring
+      - alert: MartletPeerHandshakeFailing
+        expr: martlet_peer_handshakes_failing > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot open new TLS connections to a peer."
+          description: Correct the peer certificates before any member restarts.
+          runbook: problem-reference.md#peer-handshake-failing
 
   - name: martlet-backup
     rules:
@@ -147,6 +206,7 @@ groups:
         annotations:
           summary: "The backup of {{ $labels.job }} is {{ humanizeDuration $value }} behind."
           description: Later changes cannot be restored. `martletctl status` shows the cause.
+          runbook: problem-reference.md#backup-behind
       - alert: MartletBackupFailing
         expr: martlet_backup_failing == 1
         for: 5m
@@ -154,6 +214,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot use the backup's target."
           description: "`martletctl status` shows the cause."
+          runbook: problem-reference.md#backup-failing
       - alert: MartletBackupNotRunning
         expr: max by (job) (martlet_backup_uploading unless martlet_standby_following) == 0
         for: 5m
@@ -161,6 +222,7 @@ groups:
         annotations:
           summary: "No member of {{ $labels.job }} uploads the backup."
           description: The cluster has no leader, the leader has no --backup-url, or the feature level is too low.
+          runbook: problem-reference.md#backup-not-configured
       - alert: MartletSettingUnusable
         expr: martlet_settings_unusable > 0
         for: 5m
@@ -168,12 +230,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot use a setting of the cluster."
           description: The backup may be paused, or the audit log missing. `martletctl status` shows the cause.
+          runbook: problem-reference.md#setting-unusable
       - alert: MartletBackupGap
         expr: increase(martlet_backup_gaps_total[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} found a gap in the backup."
           description: Points in time between the gap and the next base snapshot cannot be restored.
+          runbook: problem-reference.md#backup-needs-base
       - alert: MartletBackupVerificationFailed
         expr: max by (job) (martlet_backup_verification_failed) == 1
         for: 1m
@@ -181,6 +245,7 @@ groups:
         annotations:
           summary: "The verification of the backup of {{ $labels.job }} has failed."
           description: Recent changes may not be restorable until a new base snapshot is verified. `martletctl status` shows the cause.
+          runbook: problem-reference.md#backup-damaged
       # A new base snapshot often ends a failure between two scrapes, but it does not repair the earlier objects.
       - alert: MartletBackupDamaged
         expr: increase(martlet_backup_verification_failures_total[1h]) > 0
@@ -188,6 +253,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} found unusable objects in the backup."
           description: Points in time before the new base snapshot may not be restorable. `martletutl backup verify` lists the damage.
+          runbook: problem-reference.md#backup-damaged
       # The value is the last verified revision.
       - alert: MartletBackupNotVerified
         expr: >-
@@ -201,6 +267,7 @@ groups:
         annotations:
           summary: "The verification of the backup of {{ $labels.job }} is overdue."
           description: 'The last verified revision is {{ $value | printf "%.0f" }}. `martletctl status` shows its age.'
+          runbook: problem-reference.md#backup-unverified
       - alert: MartletStandbyNotFollowing
         expr: martlet_standby_following == 0 or martlet_standby_listed_age_seconds > 60
         for: 5m
@@ -208,6 +275,7 @@ groups:
         annotations:
           summary: "The standby {{ $labels.instance }} cannot follow its backup."
           description: "`martletctl status` at the standby shows the cause."
+          runbook: problem-reference.md#standby-not-following
       # The age of the last applied change is no lag by itself: it also grows while the primary is idle.
       - alert: MartletStandbyBehind
         expr: martlet_standby_lag_revisions > 0 and time() - martlet_standby_applied_timestamp_seconds > 60
@@ -216,6 +284,7 @@ groups:
         annotations:
           summary: "The standby {{ $labels.instance }} is {{ $value }} revisions behind its backup."
           description: Check the standby's disk and its connection to the backup's target.
+          runbook: problem-reference.md#standby-not-following
 
   - name: martlet-limits
     rules:
@@ -227,6 +296,7 @@ groups:
         annotations:
           summary: "{{ $labels.limit }} in {{ $labels.job }} uses {{ humanizePercentage $value }} of its limit of {{ $labels.resource }}."
           description: Requests that would exceed the limit are rejected. `martletctl limit list` shows all limits.
+          runbook: problem-reference.md#limit-nearly-reached
       - alert: MartletLimitRejecting
         expr: sum by (job, limit, resource) (rate(martlet_limit_rejections_total[5m])) > 0
         for: 10m
@@ -234,6 +304,7 @@ groups:
         annotations:
           summary: "{{ $labels.limit }} in {{ $labels.job }} keeps exceeding its limit of {{ $labels.resource }}."
           description: Find the client with `martletctl top --by client`, or raise the limit.
+          runbook: problem-reference.md#limit-nearly-reached
 
   - name: martlet-audit
     rules:
@@ -243,3 +314,4 @@ groups:
         annotations:
           summary: "The audit log of {{ $labels.instance }} is incomplete."
           description: Its disk is full, fails or is too slow. `martletctl status` shows the cause.
+          runbook: problem-reference.md#audit-lines-lost

@@ -2,11 +2,14 @@ package main
 
 import (
 	"context"
+	"flag"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
 )
+
+var fatalSignal = flag.Int("signal", int(syscall.SIGKILL), "failover: the signal for the leader")
 
 // etcd loses a write that it has forwarded to a dead leader, so the client repeats it after this time.
 const putTimeout = 500 * time.Millisecond
@@ -29,7 +32,7 @@ func failover(c *cluster, _ *dataSet) {
 		})
 	})
 	time.Sleep(*duration)
-	check(syscall.Kill(pid, syscall.SIGKILL))
+	check(syscall.Kill(pid, syscall.Signal(*fatalSignal)))
 	time.Sleep(*duration)
 	stopWrites().report("write")
 }
