@@ -27,8 +27,8 @@ import urllib.request
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "crosslang"))
 import harness
 from compare import bench, field, grpc_body
-from load_clients import APIS, GRPCReader, reader, top
 from member_tools import martletctl, succeed, tool
+from support.load_clients import APIS, GRPCReader, reader, top
 
 SMOKE = {"rate": 200, "seconds": 1, "prefixes": 2_000, "addresses": 500, "puts": 2_000, "gets": 2_000, "flood": 1}
 FULL = {"rate": 2_000, "seconds": 3, "prefixes": 1_000_000, "addresses": 1_000_000, "puts": 120_000, "gets": 250_000,

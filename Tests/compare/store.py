@@ -27,7 +27,7 @@ import grpc
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "crosslang"))
 import harness
 from compare import PUT, RANGE_LINEARIZABLE, H2Load, bench, field
-from kubernetes_objects import objects as sample_objects
+from support.kubernetes_objects import objects as sample_objects
 
 QUOTA = "--quota-backend-bytes=8000000000"
 SMALL_PAIRS = ["--conns=4", "--clients=256", "--key-space-size=20000", "--val-size=256"]

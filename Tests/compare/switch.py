@@ -13,8 +13,8 @@ import time
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / "crosslang"), str(TESTS)]
 
-from kubernetes_objects import field, objects
 from support.adoption import Writers
+from support.kubernetes_objects import field, objects
 from support.switching import BACK, FORWARD, SwitchedCluster
 
 

@@ -15,11 +15,11 @@ import time
 
 import backups
 import grpc
-import kubernetes_objects
 import pytest
 from cluster_load import eventually
 from managed import ManagedCluster, ManagedMember, program
 from s3_servers import BUCKET, Relay, S3Server, s3_server
+from support import kubernetes_objects
 from support.fixtures import api  # noqa: F401
 from support.status import Operator, remedy
 

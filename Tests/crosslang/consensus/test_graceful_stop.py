@@ -5,9 +5,9 @@ import signal
 import subprocess
 
 from harness import STOP_SECONDS, Member, etcdctl
-from hung_disk import HungDisk, build_library
 from member_tools import martletctl
 from stores import martletutl
+from support.hung_disk import HungDisk, build_library
 
 
 def test_an_entry_without_a_waiting_client_is_applied(tmp_path):

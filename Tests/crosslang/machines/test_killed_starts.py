@@ -4,8 +4,8 @@ import contextlib
 
 import pytest
 from harness import Cluster, Member
-from hung_disk import HungDisk, build_library
 from member_tools import succeed
+from support.hung_disk import HungDisk, build_library
 
 pytestmark = pytest.mark.slow
 

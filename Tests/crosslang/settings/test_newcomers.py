@@ -8,10 +8,10 @@ import time
 import pytest
 from cluster_load import eventually
 from harness import STEADY, Cluster, Member, free_port
-from hung_disk import HungDisk, build_library
 from managed import ManagedCluster, program
 from member_tools import fail, succeed
 from support.adoption import OldCluster
+from support.hung_disk import HungDisk, build_library
 from support.settings import parse
 from support.status import Operator, Step, remedy
 

@@ -11,9 +11,9 @@ from collections.abc import Callable
 import stores
 from cluster_load import eventually
 from harness import ROOT, etcd_program, martlet_binary
-from hung_disk import HungDisk, build_library
 from member_tools import succeed, tool
 from support.adoption import OldMember
+from support.hung_disk import HungDisk, build_library
 
 library = functools.cache(lambda: build_library(pathlib.Path(tempfile.mkdtemp(prefix="martlet-test-"))))
 

@@ -9,9 +9,9 @@ import subprocess
 
 import pytest
 from certificates import Authority, openssl
-from etcd_recovery import data_of
 from harness import Member, free_port, martlet_binary
 from support import starts
+from support.etcd_recovery import data_of
 from support.repairs import FLAGS, key_flag, put
 from support.status import remedy
 

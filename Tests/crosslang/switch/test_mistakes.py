@@ -7,11 +7,11 @@ import subprocess
 
 import pytest
 from cluster_load import eventually
-from etcd_recovery import data_of
 from harness import START_SECONDS, Member, etcdctl
-from hung_disk import HungDisk, build_library
 from member_tools import wait_for_log
 from support import starts
+from support.etcd_recovery import data_of
+from support.hung_disk import HungDisk, build_library
 from support.repairs import FLAGS, keys, martletutl, put
 from support.switching import BACK, FORWARD, SwitchedCluster
 

@@ -12,8 +12,8 @@ import pytest
 import stores
 from cluster_load import eventually
 from harness import Cluster, Member, martlet_binary
-from hung_disk import HungDisk, build_library
 from member_tools import rows, succeed, tool
+from support.hung_disk import HungDisk, build_library
 
 pytestmark = pytest.mark.slow
 

@@ -7,10 +7,10 @@ import subprocess
 import pytest
 import stores
 from cluster_load import eventually
-from etcd_recovery import data_of
 from harness import START_SECONDS, Member, etcd_program, etcdctl
-from hung_disk import HungDisk, build_library
 from member_tools import wait_for_log
+from support.etcd_recovery import data_of
+from support.hung_disk import HungDisk, build_library
 from support.settings import make_key
 from support.status import Operator
 from support.unlinted import refusal

@@ -9,7 +9,7 @@ import re
 import pytest
 from cluster_load import eventually
 from harness import ROOT, Cluster, Member, etcdctl
-from metric_workload import FLAGS, Workload, total
+from support.metric_workload import FLAGS, Workload, total
 from support.unlinted import scrape, value
 
 pytestmark = pytest.mark.slow

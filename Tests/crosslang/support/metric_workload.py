@@ -12,6 +12,7 @@ import urllib.request
 
 from cluster_load import eventually
 from harness import Cluster, Member, etcd_program, etcdctl, paused
+
 from support.unlinted import scrape
 
 FLAGS = ["--metrics=extensive", "--snapshot-count=20", "--experimental-snapshot-catchup-entries=5",

@@ -7,9 +7,9 @@ import time
 
 import pytest
 from cluster_load import eventually
-from etcd_recovery import NOSPACE, READ, READWRITE, WRITE, Client, Recovery, data_of
 from harness import free_port
 from stores import founding, martletutl, save, served
+from support.etcd_recovery import NOSPACE, READ, READWRITE, WRITE, Client, Recovery, data_of
 
 pytestmark = [pytest.mark.usefixtures("stubs"), pytest.mark.etcd]
 RELEASES = ["3.4", "3.5"]

@@ -8,7 +8,7 @@ import pathlib
 import subprocess
 import sys
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+ROOT = pathlib.Path(__file__).resolve().parents[3]
 POD = "/registry/pods/team-auth/audit-8667f4664-56vg6"
 
 PROTOS = {

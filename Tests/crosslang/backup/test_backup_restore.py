@@ -23,7 +23,7 @@ from support.archives import extract
 
 pytestmark = pytest.mark.slow
 
-RELEASED = pathlib.Path(__file__).parents[1] / "released/backup-format-1"
+RELEASED = pathlib.Path(__file__).parents[2] / "released/backup-format-1"
 BUMP = 1_000_000_000
 ROOT = "--user=root:secret"
 

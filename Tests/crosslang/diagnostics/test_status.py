@@ -19,12 +19,12 @@ from certificates import Authority, put_in_place
 from cluster_load import eventually
 from cluster_network import NetworkCluster, why_impossible
 from harness import Cluster, Member, free_port
-from hung_disk import HungDisk, build_library
 from managed import ManagedCluster
 from member_tools import settings, succeed
 from semantics import wait_until
 from sidecars import gateway, proxy
 from support.ctl import ctl
+from support.hung_disk import HungDisk, build_library
 from support.releases import needs_release, use_released_version
 from support.status import EXIT_CODES, Operator, Step, remedy
 from support.unlinted import Files, TLSMember, mutual

@@ -9,10 +9,10 @@ import shutil
 import subprocess
 
 import pytest
-from etcd_recovery import REMEDY, data_of
 from harness import ROOT, Member, etcd_program, etcdctl, martlet_binary
 from stores import founding, martletutl, offline, served
 from support.archives import extract
+from support.etcd_recovery import REMEDY, data_of
 from support.unlinted import answer, check_lease, refusal
 
 pytestmark = pytest.mark.slow

@@ -7,8 +7,8 @@ import re
 import pytest
 import terminals
 from harness import Member
-from kubernetes_objects import POD, descriptor_set, field, import_file, objects, with_image
 from member_tools import tool
+from support.kubernetes_objects import POD, descriptor_set, field, import_file, objects, with_image
 from support.unlinted import Store
 
 pytestmark = pytest.mark.slow

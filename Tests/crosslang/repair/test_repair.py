@@ -18,11 +18,11 @@ import damage
 import grpc
 import pytest
 from cluster_load import API, check_equal_stores, eventually, leader_among
-from damage_model import LEASE, ROOT, Clients, Injections, Session
 from harness import STEADY, Cluster, Member, etcdctl, martlet_binary
 from seeds import IS_LONG, make_seed
 from sidecars import proxy
 from support import fixtures
+from support.damage_model import LEASE, ROOT, Clients, Injections, Session
 from support.repairs import key_flag, start_all
 from support.status import Operator, Step, remedy
 from support.unlinted import (

@@ -16,9 +16,9 @@ import time
 import grpc
 import pytest
 from certificates import openssl
-from hung_disk import HungDisk, build_library
 from managed import CTL_SECONDS, ManagedCluster, ManagedMember
 from semantics import wait_until
+from support.hung_disk import HungDisk, build_library
 
 pytestmark = pytest.mark.exhaustive
 

@@ -12,8 +12,8 @@ from browser import Browser, Page
 from cluster_load import eventually
 from console import Console
 from harness import Cluster, Member, paused
-from load_clients import APIS, GRPCReader, reader, repeating, top
 from member_tools import martletctl, succeed, tool
+from support.load_clients import APIS, GRPCReader, reader, repeating, top
 from support.status import remedy
 
 pytestmark = pytest.mark.slow

@@ -13,8 +13,8 @@ import grpc
 import pytest
 from cluster_load import Load, eventually, leader_among, status
 from harness import STEADY, Cluster, paused
-from hung_disk import HungDisk, build_library
 from support.fixtures import api  # noqa: F401
+from support.hung_disk import HungDisk, build_library
 
 pytestmark = pytest.mark.slow
 

@@ -6,7 +6,7 @@ import pytest
 from browser import Browser, Page
 from console import Console, base64_of
 from harness import Member
-from kubernetes_objects import POD, descriptor_set, import_file, objects, with_image
+from support.kubernetes_objects import POD, descriptor_set, import_file, objects, with_image
 from support.unlinted import Store
 
 pytestmark = pytest.mark.slow

@@ -8,9 +8,9 @@ release; they may be refused, and the remedy must then work. MARTLET_LONG=1 runs
 import random
 
 import pytest
-from etcd_recovery import CORRUPT, NOSPACE, PASSWORDS, Recovery
 from harness import free_port
 from seeds import IS_LONG, make_seed
+from support.etcd_recovery import CORRUPT, NOSPACE, PASSWORDS, Recovery
 
 pytestmark = [pytest.mark.usefixtures("stubs"), pytest.mark.etcd, pytest.mark.exhaustive]
 USERS, ROLES = ["ann", "bob"], ["r1", "r2"]
