@@ -44,6 +44,18 @@ struct TypedTests {
     )
   }
 
+  @Test func bothJSONCodersReadBothFormsOfADate() async throws {
+    let mixed: String = #"[5,-0.5,"2001-01-01T00:00:07Z"]"#
+    let portable: String =
+      #"["2001-01-01T00:00:05Z","2000-12-31T23:59:59.500Z","2001-01-01T00:00:07Z"]"#
+    expectEqual(try recoded(mixed, [Date].self, .json), portable)
+    expectEqual(try recoded(mixed, [Date].self, JSONValueCoder()), "[5,-0.5,7]")
+    for text in ["true", "null", #""soon""#] {
+      await expectFailure(.malformedResponse) { _ = try recoded(text, Date.self, .json) }
+      await expectFailure(.malformedResponse) { _ = try recoded(text, Date.self, JSONValueCoder()) }
+    }
+  }
+
   @Test(arguments: ServerKind.available)
   func aCacheCoalescesChangesAndReportsItsState(kind: ServerKind) async throws {
     try await kind.withFaults { server in

@@ -24,7 +24,7 @@ extension ValueCoder {
 }
 
 /// Values as JSON, with sorted keys, so that equal values have equal bytes and can be compared in
-/// transactions. Dates are seconds since 2001, which is Foundation's default.
+/// transactions. Dates are written as seconds since 2001, which is Foundation's default, and also read in ISO 8601.
 public struct JSONValueCoder: ValueCoder {
   public init() {}
 
@@ -35,7 +35,7 @@ public struct JSONValueCoder: ValueCoder {
   }
 
   public func decode<Value: Decodable>(_ type: Value.Type, from bytes: [UInt8]) throws -> Value {
-    try JSONDecoder().decode(type, from: Data(bytes))
+    try PortableJSONCoder().decode(type, from: bytes)
   }
 }
 

@@ -6,7 +6,8 @@ import Foundation
 
 /// JSON as other languages expect it, and the default of typed keys: dates in ISO 8601, data in base64, and sorted keys.
 ///
-/// Dates are written in UTC, rounded to milliseconds. They are read with any offset, with or without a fraction.
+/// Dates are written in UTC, rounded to milliseconds. They are read with any offset, with or without a fraction. A
+/// number is read as ``JSONValueCoder`` writes it: as seconds since 2001, not as Unix time.
 public struct PortableJSONCoder: ValueCoder {
   private static let fractional = Date.ISO8601FormatStyle(includingFractionalSeconds: true)
   /// The years 1 to 9999, in seconds since 1970.
@@ -26,7 +27,7 @@ public struct PortableJSONCoder: ValueCoder {
   public func decode<Value: Decodable>(_ type: Value.Type, from bytes: [UInt8]) throws -> Value {
     let decoder = JSONDecoder()
     decoder.dateDecodingStrategy = .custom { decoder in
-      let text = try String(from: decoder)
+      guard let text: String = try? String(from: decoder) else { return try Date(from: decoder) }
       return try (text.contains(".") ? Self.fractional : .iso8601).parse(text)
     }
     return try decoder.decode(type, from: Data(bytes))
