@@ -37,6 +37,16 @@ public struct ClientError: Error, Sendable {
     code == .other && kind?.isOverLimit == true
   }
 
+  /// Whether the exceeded limit is the user's request rate. Unlike other limits, it admits the same request after a pause.
+  public var isRateLimitExceeded: Bool { isOverRate }
+
+  /// Whether `proclaim` changed nothing because the candidate no longer leads. `code` is `other`, and `outcome` is
+  /// `unknown`. The code `notLeader` refers to the cluster's Raft leader instead.
+  public var isNotElectionLeader: Bool { code == .other && kind == .notElectionLeader }
+
+  /// Whether `leader(of:)` found no candidate. `code` is `other`; `noLeader` refers to the cluster's Raft leader instead.
+  public var isElectionWithoutLeader: Bool { code == .other && kind == .electionWithoutLeader }
+
   /// An error, for example for a test double.
   public init(
     _ code: Code,

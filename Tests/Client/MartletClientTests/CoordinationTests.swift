@@ -150,7 +150,10 @@ struct CoordinationTests {
       observer.cancel()
       await expectFailure(.canceled) { try await observer.value }
       #expect(seen.all == ["alice", "alice again", "bob"])
-      await expectFailure(.other) { _ = try await client.elections.leader(of: "chair") }
+      expectEqual(
+        await causes { _ = try await client.elections.leader(of: "chair") },
+        ["other", "without leader"]
+      )
     }
   }
 
@@ -177,7 +180,10 @@ struct CoordinationTests {
             try await elections.proclaim("2", as: chair)
             #expect(try await leaders.next()?.text == "2")
             try await elections.resign(chair)
-            await expectFailure(.other) { try await elections.proclaim("3", as: chair) }
+            expectEqual(
+              await causes { try await elections.proclaim("3", as: chair) },
+              ["other", "not leader"]
+            )
           }
         }
       }

@@ -35,7 +35,20 @@ struct MartletServicesTests {
       let values: [Int64?] = [limit?.bytesMax, limit?.keysMax, limit?.keys]
       #expect(values == [nil, 5, 1])
       await expectFailure(.invalidArgument) { try await client.limits.set(prefix: "a/", keys: 0) }
+      try await client.limits.set(prefix: "a/", keys: 1)
+      expectEqual(await causes { _ = try await client.put("a/2", "x") }, ["other", "limit"])
       #expect(try await client.limits.remove(prefix: "a/"))
+    }
+  }
+
+  @Test func similarErrorsAreDistinguished() async {
+    let rows: [(ClientError.Code, String, [String])] = [
+      (.other, "etcdserver: limit exceeded: 5 requests per second", ["other", "limit", "rate"]),
+      (.noLeader, "etcdserver: no leader", ["noLeader"]),
+      (.notLeader, "etcdserver: not leader", ["notLeader"]),
+    ]
+    for (code, message, expected) in rows {
+      expectEqual(await causes { throw ClientError(code, message, outcome: .refused) }, expected)
     }
   }
 

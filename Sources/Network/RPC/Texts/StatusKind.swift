@@ -71,6 +71,8 @@ package enum StatusKind: String, Sendable {
   case deadlineExceeded = "etcdserver: context deadline exceeded"
   case loginWithoutPassword = "auth: authentication failed, password was given for no password user"
   case userWithoutPassword = "martlet: the user has no password"
+  case electionWithoutLeader = "election: no leader"
+  case notElectionLeader = "election: not leader"
   /// With exactly this text, etcd's Go client retries even a write at another endpoint.
   case notExecuted = "there is no connection available"
 

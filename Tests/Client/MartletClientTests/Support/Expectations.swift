@@ -11,6 +11,22 @@ func expectEqual<Value: Equatable>(
   #expect(actual == expected, sourceLocation: sourceLocation)
 }
 
+/// The code of the error that `body` throws, followed by a name for each of its properties that is true.
+func causes(_ body: () async throws -> Void) async -> [String] {
+  do {
+    try await body()
+    return []
+  } catch {
+    guard let failure = error as? ClientError else { return ["\(error)"] }
+    var names: [String] = [failure.code.rawValue]
+    if failure.isLimitExceeded { names.append("limit") }
+    if failure.isRateLimitExceeded { names.append("rate") }
+    if failure.isNotElectionLeader { names.append("not leader") }
+    if failure.isElectionWithoutLeader { names.append("without leader") }
+    return names
+  }
+}
+
 extension ServerKind {
   /// Runs `body` with the faults of `MartletTesting` on a new server, which it treats as an external one.
   func withFaults(_ body: (TestServer) async throws -> Void) async throws {
