@@ -46,24 +46,19 @@ struct GuideSamples {
 
   func keys() async throws {
     // begin
-    try await client.put("shop/apples", "12")
-    try await client.put("shop/pears", "3")
+    let stock = TypedPrefix<Int>("shop/")
+    try await client.put(stock["apples"], 12)
+    try await client.put(stock["pears"], 3)
+    print("\(try await client.get(stock["apples"]) ?? 0) apples")
 
-    if let apples = try await client.get("shop/apples") {
-      print("\(apples.text) apples, changed at revision \(apples.modRevision)")
-    }
-
-    let shop = try await client.range(.prefix("shop/"))
-    for pair in shop.keyValues { print("\(pair.keyText) = \(pair.text)") }
-
-    // Stream any number of keys, all at one revision.
-    for try await pair in client.kv.stream(.prefix("shop/")) { print(pair.keyText) }
+    let shop = try await client.list(stock)
+    for entry in shop.entries { print("\(entry.name) = \(entry.value)") }
 
     // Read at an earlier revision.
-    let before = RangeOptions(revision: shop.header.revision - 1)
-    print("\(try await client.count(.prefix("shop/"), before)) key")
+    let before = RangeOptions(revision: shop.revision - 1)
+    print("\(try await client.count(stock.range, before)) key")
 
-    try await client.delete(.prefix("shop/"))
+    try await client.delete(stock.range)
     // end
   }
 
@@ -93,19 +88,6 @@ struct GuideSamples {
     // end
   }
 
-  func codable() async throws {
-    // begin
-    struct Order: Codable {
-      var item: String
-      var count: Int
-    }
-
-    try await client.put("orders/1", encoding: Order(item: "apples", count: 3))
-    let order = try await client.get("orders/1", as: Order.self)
-    print(order?.item ?? "no order")
-    // end
-  }
-
   func transactions() async throws {
     // begin
     // An explicit transaction: claim the job if it is free, otherwise read its owner.
@@ -116,9 +98,9 @@ struct GuideSamples {
     print(try await client.commit(claim).succeeded ? "claimed" : "taken")
 
     // A closure, which is retried if another client changes a key that it has read.
+    let count = TypedKey<Int>("count")
     try await client.transact { store in
-      let count = Int(try await store.text("count") ?? "0") ?? 0
-      store.put("count", "\(count + 1)")
+      try store.put(count, (await store.get(count) ?? 0) + 1)
     }
     // end
   }
@@ -126,20 +108,18 @@ struct GuideSamples {
   func watch() async throws {
     // begin
     // Read the current state, then watch from the next revision so that no change is missed.
-    let present = try await client.range(.prefix("config/"))
-    let changes = try await client.watch(
-      .prefix("config/"),
-      WatchOptions(startRevision: present.header.revision + 1)
-    )
-    try await client.put("config/colour", "blue")
-    try await client.delete("config/colour")
+    let config = TypedPrefix<String>("config/", coder: .text)
+    let present = try await client.list(config)
+    let changes = try await client.watch(config, WatchOptions(startRevision: present.revision + 1))
+    try await client.put(config["colour"], "blue")
+    try await client.delete(config["colour"])
 
-    for try await event in changes {
-      switch event.kind {
-      case .put: print("\(event.keyValue.keyText) is \(event.keyValue.text)")
-      case .delete: print("\(event.keyValue.keyText) is gone")
+    for try await change in changes.prefix(2) {
+      switch change {
+      case .put(let entry): print("\(entry.name) is \(entry.value)")
+      case .delete(let name, _): print("\(name) is gone")
+      case .invalid(let entry): print("cannot decode \(entry.name)")
       }
-      if event.kind == .delete { break }
     }
     // end
   }

@@ -20,19 +20,13 @@ struct GuideSamplesTests {
       }
 
       let keys = try await printed(samples.keys)
-      #expect(keys.first?.hasPrefix("12 apples, changed at revision ") == true)
-      #expect(
-        keys.dropFirst() == [
-          "shop/apples = 12", "shop/pears = 3", "shop/apples", "shop/pears", "1 key",
-        ]
-      )
+      expectEqual(keys, ["12 apples", "apples = 12", "pears = 3", "1 key"])
       #expect(try await printed(samples.bytes) == ["2 bytes"])
       #expect(try await printed(samples.bulk) == ["10000 keys"])
-      #expect(try await printed(samples.codable) == ["apples"])
       #expect(try await printed(samples.transactions) == ["claimed"])
       #expect(try await client.kv.get("count")?.text == "1")
       #expect(
-        try await printed(samples.watch) == ["config/colour is blue", "config/colour is gone"]
+        try await printed(samples.watch) == ["colour is blue", "colour is gone"]
       )
       #expect(try await printed(samples.leases) == ["serving", "0 services"])
       #expect(try await printed(samples.locks) == ["written", "leading, token present"])

@@ -1,10 +1,8 @@
 /// A store of keys and values: a `Client`, and a `Namespace` of it. The calls of `KV` that programs
 /// need most, without the word `kv`.
 ///
-///     try await client.put("config/colour", "blue")
-///     for setting in try await client.get(prefix: "config/") {
-///       print(setting.keyText, "is", setting.text)
-///     }
+/// Prefer the calls that take a ``TypedKey`` or a ``TypedPrefix``; <doc:GettingStarted> says when to use the others.
+/// The errors and retry rules of ``KV`` apply to both. A typed `put` also throws `invalidArgument` if it cannot encode the value.
 public protocol KeyValueStore: Sendable {
   /// All calls about keys and values.
   var kv: KV { get }

@@ -71,7 +71,7 @@ struct DocumentationTests {
       try await GettingStartedArticle.run(endpoints, print)
       #expect(
         print.lines == [
-          "green", "blue", "config/colour = green", "put config/colour red",
+          "green", "blue", "colour = green", "colour is now red",
         ]
       )
       print.clear()
@@ -79,7 +79,7 @@ struct DocumentationTests {
       #expect(print.lines.first?.hasSuffix("account/a=90 account/b=110") == true)
       #expect(
         print.lines.dropFirst() == [
-          "alice has left", "follow/a is 1", "follow/a is gone", "1 service, alice at 10.0.0.1",
+          "alice has left", "1 service, alice at 10.0.0.1",
         ]
       )
       print.clear()

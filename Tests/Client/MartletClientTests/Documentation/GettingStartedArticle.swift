@@ -9,14 +9,15 @@ enum GettingStartedArticle {
     // end
 
     // begin
-    let first = try await client.put("config/colour", "blue")
-    try await client.put("config/colour", "green")
+    let config = TypedPrefix<String>("config/", coder: .text)
+    let first = try await client.put(config["colour"], "blue")
+    try await client.put(config["colour"], "green")
 
-    let now = try await client.get("config/colour")
-    print(now?.text ?? "none")
+    let now = try await client.get(config["colour"])
+    print(now ?? "none")
 
-    let then = try await client.get("config/colour", RangeOptions(revision: first.revision))
-    print(then?.text ?? "none")
+    let then = try await client.get(config["colour"], RangeOptions(revision: first.revision))
+    print(then ?? "none")
     // end
 
     // begin
@@ -25,28 +26,25 @@ enum GettingStartedArticle {
       var attempts: Int
     }
 
-    try await client.put("jobs/7", encoding: Job(name: "report", attempts: 0))
-    let job = try await client.get("jobs/7", as: Job.self)
+    let jobs = TypedPrefix<Job>("jobs/")
+    try await client.put(jobs["7"], Job(name: "report", attempts: 0))
+    let job = try await client.get(jobs["7"])
     // end
 
     #expect(job == Job(name: "report", attempts: 0))
 
     // begin
-    let settings = try await client.range(.prefix("config/"))
-    for setting in settings.keyValues {
-      print(setting.keyText, "=", setting.text)
+    let settings = try await client.list(config)
+    for setting in settings.entries {
+      print(setting.name, "=", setting.value)
     }
     // end
 
     // begin
-    let state = try await client.range(.prefix("config/"))
-    let watch = try await client.watch(
-      .prefix("config/"),
-      WatchOptions(startRevision: state.header.revision + 1)
-    )
-    try await client.put("config/colour", "red")
-    for try await event in watch {
-      print(event.kind, event.keyValue.keyText, event.keyValue.text)
+    let watch = try await client.watch(config, WatchOptions(startRevision: settings.revision + 1))
+    try await client.put(config["colour"], "red")
+    for try await case .put(let setting) in watch {
+      print(setting.name, "is now", setting.value)
       break
     }
     // end

@@ -7,15 +7,6 @@ enum LargeRangesArticle {
     for number in 0..<3 { try await client.put("log/\(number)", "") }
 
     // begin
-    var keyCount = 0
-    for try await page in client.kv.pages(.prefix("log/"), pageKeyCount: 500) {
-      keyCount += page.keyValues.count
-    }
-    // end
-
-    #expect(keyCount == 3)
-
-    // begin
     for try await keyValue in client.kv.stream(.prefix("log/"), RangeOptions(keysOnly: true)) {
       print(keyValue.keyText)
     }

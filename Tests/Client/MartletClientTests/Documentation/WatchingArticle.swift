@@ -29,32 +29,10 @@ enum WatchingArticle {
     }
     // end
 
-    try await following(client, print)
-
     try await client.put("service/alice", "10.0.0.1")
     // begin
-    let services = try await client.cache(.prefix("service/"))
-    let alice = services.content["service/alice"]
-    print(services.content.count, "service, alice at", alice?.text ?? "?")
+    let services = try await client.cache(TypedPrefix<String>("service/", coder: .text))
+    print(services.content.count, "service, alice at", services["alice"] ?? "?")
     // end
-  }
-
-  private static func following(_ client: Client, _ print: Printer) async throws {
-    try await client.put("follow/a", "1")
-    let following = Task {
-      // begin
-      for try await change in client.follow(.prefix("follow/")) {
-        switch change {
-        case .put(let keyValue): print(keyValue.keyText, "is", keyValue.text)
-        case .delete(let key): print(String(decoding: key, as: UTF8.self), "is gone")
-        }
-      }
-      // end
-    }
-    try await eventually { print.lines.last == "follow/a is 1" }
-    try await client.delete("follow/a")
-    try await eventually { print.lines.last == "follow/a is gone" }
-    following.cancel()
-    await expectFailure(.canceled) { try await following.value }
   }
 }
