@@ -46,7 +46,7 @@ public final class Client: Sendable {
 
   /// Ends all calls, watches and lease renewals with code `closed`, and closes all connections.
   /// Returns when all resources are released. Leases that are held are not revoked: they expire,
-  /// and their closures are cancelled.
+  /// and their closures are cancelled. Safe to repeat.
   public func close() async {
     let task = syncTask.withLock { $0.take() }
     task?.cancel()
@@ -88,7 +88,7 @@ public final class Client: Sendable {
   }
 
   /// Replaces the endpoints with the voters' client URLs. The configured endpoints stay while a voter cannot be
-  /// reached at its URLs, as behind a gateway or a tunnel.
+  /// reached at its URLs, as behind a gateway or a tunnel. It only reads, so it is safe to repeat; see ``ClientError``.
   public func syncMembers() async throws(ClientError) {
     try await MemberSync(caller: caller).sync()
   }

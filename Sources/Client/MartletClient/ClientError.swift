@@ -14,6 +14,15 @@ public import Foundation
 ///       // It may or may not have been written: read before writing again.
 ///       guard error.outcome == .unknown else { throw error }
 ///     }
+///
+/// Any call that sends a request can throw `unavailable`, `deadlineExceeded`, `noLeader`, `leaderChanged`, `stopped`, a
+/// timeout, `tooManyRequests`, `corrupt`, `canceled` or `closed`. With authentication, it can also throw
+/// `authenticationFailed`, `userNameEmpty` (no credentials) or `permissionDenied`, or exceed a limit. Each call documents its
+/// further codes. A server that lacks a call, as etcd lacks Martlet's own, causes `other`.
+///
+/// Reads are always safe to repeat, and so are writes after the outcome `notDone`. For the outcome `unknown`, see the call or
+/// its type. An *idempotent* call leaves the same state when repeated, but can undo a change that another client has made in
+/// between.
 public struct ClientError: Error, Sendable {
   /// The kind of error.
   public let code: Code

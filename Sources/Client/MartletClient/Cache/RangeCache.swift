@@ -46,7 +46,8 @@ public final class RangeCache: Sendable {
 }
 
 extension Client {
-  /// Keeps a copy of a range in memory. Returns when the range has been read.
+  /// Keeps a copy of a range in memory. Returns when the range has been read. Safe to repeat; throws the errors of
+  /// `KV.range`.
   public func cache(_ range: KeyRange) async throws(ClientError) -> RangeCache {
     try await RangeCache(scope, range)
   }

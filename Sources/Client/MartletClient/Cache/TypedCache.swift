@@ -5,6 +5,8 @@
 ///
 /// Reading makes no call. During an outage the cache keeps its last content, and ``status`` says so. It reads all keys
 /// again after each interruption, so it is also right after a compaction or a restore. Releasing the cache ends it.
+///
+/// Creating a cache and waiting for it are reads: they are safe to repeat, and throw the common errors of ``ClientError``.
 public final class TypedCache<Value: Codable & Sendable>: Sendable {
   struct State {
     var content: TypedSnapshot<Value>

@@ -1,7 +1,8 @@
 import MartletProto
 import MartletRPC
 
-/// Elections: of all candidates that campaign under a name, one at a time is the leader.
+/// Elections: of all candidates that campaign under a name, one at a time is the leader. Calls throw the common errors of
+/// ``ClientError``.
 public struct Elections: Sendable {
   var scope: CallScope
 
@@ -28,7 +29,8 @@ public struct Elections: Sendable {
   }
 
   /// Waits until this candidate leads, and publishes `value` to observers. It leads until it
-  /// resigns or the lease expires. There is no time limit: cancel the task to give up.
+  /// resigns or the lease expires. There is no time limit: cancel the task to give up. Returns the leadership for `proclaim`
+  /// and `resign`, and throws `leaseNotFound`. Safe to repeat with the same lease.
   public func campaign(
     _ name: some BytesConvertible,
     value: some BytesConvertible,
@@ -40,8 +42,7 @@ public struct Elections: Sendable {
     return Leadership(name: name.bytes, key: key, lease: lease)
   }
 
-  /// Publishes a new value. Throws code `other` with the server's message when this candidate does
-  /// not lead any more.
+  /// Publishes a new value; idempotent. After a loss of leadership, throws an error with ``ClientError/isNotElectionLeader``.
   public func proclaim(
     _ value: some BytesConvertible,
     as leadership: Leadership
@@ -55,7 +56,7 @@ public struct Elections: Sendable {
     }
   }
 
-  /// Gives the leadership up.
+  /// Lets the next candidate lead. Safe to repeat: it does nothing if this leadership has ended.
   public func resign(_ leadership: Leadership) async throws(ClientError) {
     scope.giveUp(leadership.key)
     let request = V3electionpb.ResignRequest(leader: leadership.wire(scope))
@@ -64,7 +65,7 @@ public struct Elections: Sendable {
     }
   }
 
-  /// The leader's key and value. Throws code `other` with the server's message when there is none.
+  /// The leader's key and value. If there is none, throws an error with ``ClientError/isElectionWithoutLeader``.
   public func leader(of name: some BytesConvertible) async throws(ClientError) -> KeyValue {
     let request = V3electionpb.LeaderRequest(name: scope.key(name))
     let response = try await scope.call("Election/Leader", .read) {
@@ -94,7 +95,7 @@ public struct HeldLeadership: Sendable {
   public var isLost: Bool { lease.isLost }
 
   /// Commits a transaction only if the leadership is still held, and throws `leaseLost` otherwise. The result's `succeeded`
-  /// is about the transaction's own conditions.
+  /// is about the transaction's own conditions. See `KV.commit` for other errors, and for when it is safe to repeat.
   @discardableResult
   public func commit(_ transaction: Transaction) async throws(ClientError) -> TransactionResult {
     try await elections.scope.commit(transaction, holding: leadership.key, on: lease)
@@ -106,7 +107,7 @@ public struct HeldLeadership: Sendable {
     leadership.guarded(transaction)
   }
 
-  /// Publishes a new value to observers.
+  /// Publishes a new value to observers; see ``Elections/proclaim(_:as:)``.
   public func proclaim(_ value: some BytesConvertible) async throws(ClientError) {
     try await elections.proclaim(value, as: leadership)
   }
@@ -141,6 +142,9 @@ extension KeyValueStore {
   ///
   /// `name`: Every candidate has a key below `name/`: keep other keys out of there. `value`: The
   /// value that observers see. `ttl`: How long others wait when this program dies.
+  ///
+  /// Returns the result of `body`, and throws its errors and those of `Leases.grant` and `Elections.campaign`. Safe to repeat
+  /// if `body` is.
   @discardableResult
   public nonisolated(nonsending) func withLeadership<Value: Sendable>(
     of name: some BytesConvertible,

@@ -5,7 +5,8 @@ public struct Locks: Sendable {
 
   /// Waits for the lock `name` and holds it for as long as `lease` lives. Asking again with the
   /// same lease gives the same lock. There is no time limit, and it also waits for the user's rate
-  /// limit: cancel the task to give up.
+  /// limit: cancel the task to give up. Returns the key with its fencing token. Waits out an outage, and throws refusals such
+  /// as `leaseNotFound`.
   public func lock(
     _ name: some BytesConvertible,
     lease: LeaseID
@@ -13,7 +14,7 @@ public struct Locks: Sendable {
     try await Contender(scope, name: name.bytes, lease: leaseOfContender(lease, scope)).winOrLeave()
   }
 
-  /// Releases a lock.
+  /// Releases the lock if it is still held, so it is safe to repeat. Throws the common errors of ``ClientError``.
   public func unlock(_ lock: HeldKey) async throws(ClientError) {
     scope.giveUp(lock)
     try await KV(scope: scope).commit(Transaction().if(lock.isHeld).then(.delete(lock.key)))
@@ -64,7 +65,7 @@ public struct HeldLock: Sendable {
   public var isLost: Bool { lease.isLost }
 
   /// Commits a transaction only if the lock is still held, and throws `leaseLost` otherwise. The result's `succeeded`
-  /// is about the transaction's own conditions.
+  /// is about the transaction's own conditions. See `KV.commit` for other errors, and for when it is safe to repeat.
   @discardableResult
   public func commit(_ transaction: Transaction) async throws(ClientError) -> TransactionResult {
     try await scope.commit(transaction, holding: key, on: lease)
@@ -95,6 +96,9 @@ extension KeyValueStore {
   ///
   /// `name`: Each waiter has a key below `name/`: keep other keys out of there.
   /// `ttl`: How long the lock stays taken when this program dies.
+  ///
+  /// Returns the result of `body`, and throws its errors and those of `Leases.grant` and `Locks.lock`. Safe to repeat if
+  /// `body` is.
   @discardableResult
   public nonisolated(nonsending) func withLock<Value: Sendable>(
     _ name: some BytesConvertible,

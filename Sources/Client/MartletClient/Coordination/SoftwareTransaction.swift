@@ -11,7 +11,7 @@ public enum Isolation: Sendable, Hashable {
 }
 
 /// The store as a closure of `Client.transact` sees it: every read from one revision, with its own
-/// writes on top, which are buffered until the end. Reads hold no lock.
+/// writes on top, which are buffered until the end. Reads hold no lock. They throw the errors of `KV.get`.
 public final class StoreTransaction: Sendable {
   private let kv: KV
   private let state = Mutex(State())
@@ -153,7 +153,8 @@ extension KeyValueStore {
   ///     }
   ///
   /// Throws what `body` throws, `ClientError` of the calls (an `unknown` outcome of the last step is
-  /// not repeated), `conflict` after `attemptsMax` attempts, and `invalidArgument` when that allows none.
+  /// not repeated), `conflict` after `attemptsMax` attempts, and `invalidArgument` when that allows none. Returns the result
+  /// of the last run of `body`. Repeating it after an unknown outcome can apply the change twice.
   @discardableResult
   public nonisolated(nonsending) func transact<Value: Sendable>(
     isolation: Isolation = .serializable,

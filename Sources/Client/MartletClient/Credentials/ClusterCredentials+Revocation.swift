@@ -54,7 +54,8 @@ extension ClusterCredentials {
   /// Revokes certificates or join tokens. The members close the connections of revoked certificates.
   ///
   /// With `isDryRun`, it only describes the effect. If a client revokes its own certificate, the response may be lost with
-  /// the connection, and the error's outcome is `unknown`.
+  /// the connection, and the error's outcome is `unknown`. The result lists the credentials that were still valid, so a
+  /// repeated call omits those of the first.
   @discardableResult
   public func revoke(
     _ selection: Selection,

@@ -26,7 +26,8 @@ extension ClusterCredentials {
 
   /// Adds a generation of authorities. The old ones remain trusted until ``retireAuthorities(force:)``.
   ///
-  /// The new generation becomes active when the members have stored it, which ``authorityStatus()`` shows.
+  /// The new generation becomes active when the members have stored it, which ``authorityStatus()`` shows. The call is
+  /// not idempotent: check that status after an unknown outcome.
   ///
   /// - Parameters:
   ///   - publicKey: A public key in PEM, for which the new authority issues a successor of this client's certificate.
@@ -66,7 +67,8 @@ extension ClusterCredentials {
   ///
   /// This client's certificate must be from the newest generation. Without a rotation in progress, the call changes
   /// nothing. With `force`, it requires only a quorum, and leaves behind the members that do not respond. The member may
-  /// first wait several seconds for the others.
+  /// first wait several seconds for the others. Returns the remaining authority, and throws `other` if a precondition is not
+  /// met.
   @discardableResult
   public func retireAuthorities(force: Bool = false) async throws(ClientError) -> Retirement {
     let request = Martletpb.RetireAuthoritiesRequest(force: force)
@@ -84,7 +86,7 @@ extension ClusterCredentials {
 
   /// Makes backups and snapshots contain the authorities' private keys, encrypted for the holder of a ``RecoveryKey``.
   ///
-  /// Store that key safely before this call.
+  /// Store that key safely before this call. Throws `invalidArgument` for an empty key.
   public func setRecoveryKey(publicKey: [UInt8]) async throws(ClientError) {
     guard !publicKey.isEmpty else { throw Self.emptyKey }
     try await send(Martletpb.SetRecoveryKeyRequest(publicKey: publicKey))

@@ -11,7 +11,8 @@ public import Foundation
 ///
 /// Every call requires the root role. A cluster that was started with etcd's flags rejects them with the gRPC status 9
 /// (failed precondition), and etcd with 12 (unimplemented); the error's code is `other`. Martlet 0.3.0 supports only
-/// issuing certificates and tokens.
+/// issuing certificates and tokens. Calls also throw the common errors of ``ClientError``, and are idempotent unless they say
+/// otherwise.
 public struct ClusterCredentials: Sendable {
   var scope: CallScope
 
@@ -50,7 +51,7 @@ public struct ClusterCredentials: Sendable {
   /// Issues a client certificate for an existing user; throws `userNotFound` for any other.
   ///
   /// `publicKey` is in PEM, such as that of a new ``KeyPair``. `ttl` is rounded up to whole seconds; the default is a
-  /// year.
+  /// year. Throws `invalidArgument` unless it is positive. Not idempotent: each call returns another valid certificate.
   public func issueCertificate(
     for user: String,
     publicKey: String,
@@ -90,7 +91,8 @@ public struct ClusterCredentials: Sendable {
 
   /// Creates a token with which one new member can join.
   ///
-  /// `ttl` is rounded up to whole seconds; the default is an hour.
+  /// `ttl` is rounded up to whole seconds; the default is an hour. Throws `invalidArgument` unless it is positive. Not
+  /// idempotent: each call returns another valid token.
   public func invite(
     ttl: Duration? = nil,
     isReadReplica: Bool = false

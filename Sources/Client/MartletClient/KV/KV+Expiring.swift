@@ -2,7 +2,8 @@ extension KV {
   /// Sets a key that expires after `ttl` unless it is set again, by attaching it to a new lease.
   /// Servers raise a TTL below their minimum of a few seconds.
   ///
-  /// The lease of an earlier such call for this key is revoked, if the user may read the key.
+  /// The lease of an earlier such call for this key is revoked, if the user may read the key. Repeating the call restarts the
+  /// TTL. Throws `leaseTTLTooLarge`.
   @discardableResult
   public func put(
     _ key: some BytesConvertible,

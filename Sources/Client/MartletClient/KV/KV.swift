@@ -3,7 +3,12 @@ import MartletRPC
 
 /// Keys and values.
 ///
-/// Every call throws `ClientError`.
+/// Besides the common errors of ``ClientError``, calls throw `emptyKey` and `requestTooLarge`. Reads at a revision throw
+/// `compacted` or `futureRevision`. Puts throw `noSpace`, and `leaseNotFound` for an unknown lease.
+///
+/// Reads are safe to repeat. Puts and deletions return the store's revision and, with `returnsPrevious`, the previous pairs.
+/// They are idempotent, except that each put creates a revision and a watch event. To write at most once, use a transaction
+/// with a condition.
 public struct KV: Sendable {
   var scope: CallScope
 
@@ -109,7 +114,7 @@ public struct KV: Sendable {
     return PutResult(response, scope)
   }
 
-  /// Deletes a key, if it exists.
+  /// Deletes a key. The result counts the deleted keys; a missing key is not an error.
   @discardableResult
   public func delete(
     _ key: some BytesConvertible,
@@ -132,7 +137,9 @@ public struct KV: Sendable {
     return DeleteResult(response, scope)
   }
 
-  /// Carries out a transaction.
+  /// Executes a transaction atomically, and returns whether its conditions held, with the result of each operation. Throws
+  /// `tooManyOperations`, `duplicateKey` and the errors of its operations. Safe to repeat if it only reads, or if it writes
+  /// only in `then` and that makes one of its conditions false.
   @discardableResult
   public func commit(
     _ transaction: Transaction
@@ -154,7 +161,8 @@ public struct KV: Sendable {
   /// Discards the history before `revision`: reads and watches there throw `compacted` from now on.
   /// Throws `compacted` when the revision is already compacted, and `futureRevision`.
   ///
-  /// `waitsUntilDone`: Returns only when the responding member has reclaimed the space.
+  /// `waitsUntilDone`: Returns only when the responding member has reclaimed the space. The result is the response's header.
+  /// Safe to repeat: a duplicate throws `compacted`.
   @discardableResult
   public func compact(
     to revision: Int64,

@@ -20,6 +20,7 @@ public struct Transaction: Hashable, Sendable {
   /// Adds conditions: all must hold for `then`.
   public func `if`(_ conditions: Condition...) -> Transaction { self.if(conditions) }
 
+  /// Returns a copy that also requires these conditions.
   public func `if`(_ conditions: [Condition]) -> Transaction {
     var copy = self
     copy.conditions += conditions
@@ -29,6 +30,7 @@ public struct Transaction: Hashable, Sendable {
   /// Adds operations for when all conditions hold.
   public func then(_ operations: Operation...) -> Transaction { then(operations) }
 
+  /// Returns a copy that also executes these operations if all conditions hold.
   public func then(_ operations: [Operation]) -> Transaction {
     var copy = self
     copy.success += operations
@@ -38,6 +40,7 @@ public struct Transaction: Hashable, Sendable {
   /// Adds operations for when a condition does not hold.
   public func `else`(_ operations: Operation...) -> Transaction { self.else(operations) }
 
+  /// Returns a copy that also executes these operations if a condition does not hold.
   public func `else`(_ operations: [Operation]) -> Transaction {
     var copy = self
     copy.failure += operations
@@ -57,7 +60,9 @@ public struct Transaction: Hashable, Sendable {
 }
 
 /// Something that is true of a key, or of every key of a range. A key that does not exist has
-/// version, revisions and lease 0, and no value: a condition on its value does not hold.
+/// version, revisions and lease 0, and no value: a condition on its value does not hold. The stored field is the left
+/// operand: `.version(of: "a", .less, 3)` holds for versions below 3. A range without keys counts as one missing key. Nothing
+/// is sent or evaluated before the transaction is committed.
 public struct Condition: Hashable, Sendable {
   enum Subject: Hashable, Sendable {
     case version(Int64)
@@ -76,14 +81,17 @@ public struct Condition: Hashable, Sendable {
     case equal, notEqual, less, greater
   }
 
+  /// Holds if the key is present, even with an empty value.
   public static func exists(_ key: some BytesConvertible) -> Condition {
     createRevision(of: .key(key), .greater, 0)
   }
 
+  /// Holds if the key was never created, or has been deleted.
   public static func isMissing(_ key: some BytesConvertible) -> Condition {
     createRevision(of: .key(key), .equal, 0)
   }
 
+  /// Compares bytes lexicographically, so "10" is less than "9". False for a missing key, even with `notEqual`.
   public static func value(
     of key: some BytesConvertible,
     _ relation: Relation,
@@ -92,6 +100,7 @@ public struct Condition: Hashable, Sendable {
     Self.value(of: .key(key), relation, value)
   }
 
+  /// Compares the bytes of every value in the range. False if the range has no keys.
   public static func value(
     of range: KeyRange,
     _ relation: Relation,
@@ -100,6 +109,7 @@ public struct Condition: Hashable, Sendable {
     Condition(range: range, relation: relation, subject: .value(value.bytes))
   }
 
+  /// Compares the number of puts to the key, which restarts at 1 when it is created again.
   public static func version(
     of key: some BytesConvertible,
     _ relation: Relation,
@@ -108,6 +118,7 @@ public struct Condition: Hashable, Sendable {
     Self.version(of: .key(key), relation, version)
   }
 
+  /// Compares the number of puts to each key in the range.
   public static func version(
     of range: KeyRange,
     _ relation: Relation,
@@ -116,6 +127,7 @@ public struct Condition: Hashable, Sendable {
     Condition(range: range, relation: relation, subject: .version(version))
   }
 
+  /// Compares the revision at which the key was last created. Later puts do not change it.
   public static func createRevision(
     of key: some BytesConvertible,
     _ relation: Relation,
@@ -124,6 +136,7 @@ public struct Condition: Hashable, Sendable {
     Self.createRevision(of: .key(key), relation, revision)
   }
 
+  /// Compares the revision at which each key was created. `.equal, 0` holds if the range has no keys.
   public static func createRevision(
     of range: KeyRange,
     _ relation: Relation,
@@ -132,6 +145,7 @@ public struct Condition: Hashable, Sendable {
     Condition(range: range, relation: relation, subject: .createRevision(revision))
   }
 
+  /// Compares the revision of the key's last put. Use `equal` with the revision that you read for a compare-and-swap.
   public static func modRevision(
     of key: some BytesConvertible,
     _ relation: Relation,
@@ -140,6 +154,7 @@ public struct Condition: Hashable, Sendable {
     Self.modRevision(of: .key(key), relation, revision)
   }
 
+  /// Compares the revision of each key's last put. Deleted keys are not compared.
   public static func modRevision(
     of range: KeyRange,
     _ relation: Relation,
@@ -148,7 +163,7 @@ public struct Condition: Hashable, Sendable {
     Condition(range: range, relation: relation, subject: .modRevision(revision))
   }
 
-  /// `lease`: nil for none.
+  /// Compares the ID of the key's lease; nil means no lease.
   public static func lease(
     of key: some BytesConvertible,
     _ relation: Relation,
@@ -157,6 +172,7 @@ public struct Condition: Hashable, Sendable {
     Self.lease(of: .key(key), relation, lease)
   }
 
+  /// Compares the ID of each key's lease; nil means no lease.
   public static func lease(
     of range: KeyRange,
     _ relation: Relation,
@@ -166,7 +182,7 @@ public struct Condition: Hashable, Sendable {
   }
 }
 
-/// One step of a transaction.
+/// One step of a transaction. Creating it sends nothing; `commit` returns its result and throws its errors.
 public struct Operation: Hashable, Sendable {
   indirect enum Kind: Hashable, Sendable {
     case range(KeyRange, RangeOptions, countOnly: Bool)

@@ -223,6 +223,8 @@ extension KeyValueStore {
   /// own thread, so they continue while `body` or other tasks keep all of Swift's threads busy.
   ///
   /// `ttl`: How long the lease outlives this program at most, in whole seconds.
+  ///
+  /// Returns the result of `body`, and throws its errors and those of `Leases.grant`. Safe to repeat if `body` is.
   @discardableResult
   public nonisolated(nonsending) func withLease<Value: Sendable>(
     ttl: Duration,

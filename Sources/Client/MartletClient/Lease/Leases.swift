@@ -2,7 +2,7 @@ import MartletProto
 import MartletRPC
 
 /// Leases. The keys attached to a lease are deleted when it expires. `Client.withLease` renews one
-/// as long as a closure runs.
+/// as long as a closure runs. Calls throw the common errors of ``ClientError``, and all except `grant` are safe to repeat.
 public struct Leases: Sendable {
   var scope: CallScope
 
@@ -40,10 +40,10 @@ public struct Leases: Sendable {
     public var keys: [[UInt8]]
   }
 
-  /// Grants a lease.
+  /// Returns a new lease. `ttl` is rounded up to whole seconds. Throws `leaseTTLTooLarge` or `noSpace`.
   ///
-  /// `ttl` is its time to live, rounded up to whole seconds. Without an `id`, the server chooses
-  /// one. Throws `leaseExists` when the ID is taken.
+  /// Without an `id`, the server chooses one, and repeating the call creates a second lease. If `id` is taken, also by an
+  /// earlier attempt, it throws `leaseExists`.
   public func grant(ttl: Duration, id: LeaseID? = nil) async throws(ClientError) -> Grant {
     try await grantSince(ttl: ttl, id: id, .write).grant
   }
@@ -70,7 +70,7 @@ public struct Leases: Sendable {
     return (grant, start)
   }
 
-  /// Revokes a lease and deletes its keys. Throws `leaseNotFound`.
+  /// Revokes a lease and deletes its keys. Throws `leaseNotFound` if it has expired or is already revoked.
   public func revoke(_ id: LeaseID) async throws(ClientError) {
     try await revoke(id, .write)
   }
@@ -139,7 +139,7 @@ public struct Leases: Sendable {
     )
   }
 
-  /// All leases.
+  /// Returns the IDs of all leases in the cluster.
   public func list() async throws(ClientError) -> [LeaseID] {
     let response = try await scope.call("Lease/LeaseLeases", .read) {
       attempt async throws(RPCError) in

@@ -30,6 +30,7 @@ extension Cluster {
   }
 
   /// Adds a permanent non-voter that serves the whole API to a Martlet cluster. Returns the new member, and all members.
+  /// Throws `other` if the name is invalid or taken.
   @discardableResult
   public func addReadReplica(
     name: String,

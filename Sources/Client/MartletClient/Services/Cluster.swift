@@ -2,6 +2,11 @@ import MartletProto
 import MartletRPC
 
 /// The members of the cluster.
+///
+/// Changes return the new member list. Besides the common errors of ``ClientError``, they throw `memberNotFound` for an
+/// unknown ID, `invalidMemberURLs` or `peerURLExists` for unusable URLs, and `unhealthy` or `notEnoughStartedMembers` if they
+/// would endanger the quorum. All are idempotent, but a repeated addition, removal or promotion is refused: check `members()`
+/// after an unknown outcome.
 public struct Cluster: Sendable {
   var scope: CallScope
 
@@ -56,7 +61,7 @@ public struct Cluster: Sendable {
   }
 
   /// Adds a member, which is to be started with these peer URLs; a learner does not vote until it is
-  /// promoted. Returns the new member, and all members.
+  /// promoted. Returns the new member, and all members. Throws `tooManyLearners`.
   @discardableResult
   public func add(
     peerURLs: [String],
@@ -96,7 +101,7 @@ public struct Cluster: Sendable {
     return MemberList(response.header, response.members)
   }
 
-  /// Promotes a learner to a voter; throws `learnerIsNotReady` while it lags.
+  /// Promotes a learner to a voter. Throws `learnerIsNotReady` while it lags, and `memberIsNotLearner` for a voter.
   @discardableResult
   public func promote(_ id: MemberID) async throws(ClientError) -> MemberList {
     let request = Etcdserverpb.MemberPromoteRequest(id: id.rawValue)

@@ -2,6 +2,9 @@ import MartletProto
 import MartletRPC
 
 /// A Martlet cluster's limits for prefixes and users. The calls require the root role.
+///
+/// All calls are idempotent; a repeated `remove` returns false. Besides the common errors of ``ClientError``, `set` throws
+/// `invalidArgument` for a number below 1, and `other` if the server rejects the limit or has too many.
 public struct ClusterLimits: Sendable {
   var scope: CallScope
 

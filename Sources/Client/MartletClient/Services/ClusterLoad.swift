@@ -7,7 +7,8 @@ public import FoundationEssentials
 public import Foundation
 #endif
 
-/// A Martlet cluster's sources of load and its slow requests. The calls require the root role, and no quorum.
+/// A Martlet cluster's sources of load and its slow requests. The calls require the root role, and no quorum. They are safe
+/// to repeat, and throw the common errors of ``ClientError``.
 public struct ClusterLoad: Sendable {
   var scope: CallScope
 

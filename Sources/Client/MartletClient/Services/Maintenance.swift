@@ -2,7 +2,7 @@ import MartletProto
 import MartletRPC
 
 /// Operations for administrators. Calls that take an endpoint use that one, which must be among
-/// `Client.endpoints`; with nil they use any.
+/// `Client.endpoints`; with nil they use any. All calls are idempotent, and throw the common errors of ``ClientError``.
 public struct Maintenance: Sendable {
   var scope: CallScope
 
@@ -50,6 +50,7 @@ public struct Maintenance: Sendable {
     }
   }
 
+  /// Returns one member's version, Raft state and database size.
   public func status(of endpoint: String? = nil) async throws(ClientError) -> Status {
     let response = try await scope.call("Maintenance/Status", .read, at: endpoint) {
       attempt async throws(RPCError) in
@@ -158,7 +159,8 @@ public struct Maintenance: Sendable {
     public var lastRevision: Int64?
   }
 
-  /// The checksum of the keys up to `revision`; nil for the newest. Equal on all members.
+  /// The checksum of the keys up to `revision`; nil for the newest. Equal on all members. Throws `compacted` or
+  /// `futureRevision`.
   public func hash(
     to revision: Int64? = nil,
     of endpoint: String? = nil
@@ -183,7 +185,8 @@ public struct Maintenance: Sendable {
 
   // MARK: The cluster
 
-  /// Makes another member the leader. Asks the leader, whichever it is, when no endpoint is given.
+  /// Makes another member the leader. Asks the leader, whichever it is, when no endpoint is given. Throws
+  /// `badLeaderTransferee` unless `target` is a voter, and `notLeader` if no endpoint that it asks is the leader.
   public func moveLeader(
     to target: MemberID,
     asking endpoint: String? = nil
@@ -214,7 +217,8 @@ public struct Maintenance: Sendable {
     case cancel
   }
 
-  /// Takes a step of a downgrade. Returns the cluster's version.
+  /// Takes a step of a downgrade. Returns the cluster's version. Throws `invalidDowngradeFormat` or `invalidDowngradeTarget`.
+  /// A repeated `enable` is refused, usually with `downgradeInProgress`, and a repeated `cancel` with `noDowngrade`.
   @discardableResult
   public func downgrade(_ step: DowngradeStep) async throws(ClientError) -> String {
     var request = Etcdserverpb.DowngradeRequest()

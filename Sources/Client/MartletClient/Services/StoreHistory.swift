@@ -7,7 +7,8 @@ public import FoundationEssentials
 public import Foundation
 #endif
 
-/// The times and authors of a Martlet cluster's revisions.
+/// The times and authors of a Martlet cluster's revisions. All calls are reads: they are safe to repeat, and throw the common
+/// errors of ``ClientError``.
 public struct StoreHistory: Sendable {
   var scope: CallScope
 

@@ -17,6 +17,7 @@ extension KeyValueStore {
   }
 
   /// All values of a prefix at one revision, read in pages. Those that cannot be decoded are in ``TypedSnapshot/invalid``.
+  /// Throws `invalidArgument` for a sort order, and `compacted` if the revision is compacted between two pages.
   public func list<Value>(
     _ prefix: TypedPrefix<Value>,
     _ options: RangeOptions = RangeOptions()
@@ -58,7 +59,7 @@ extension KeyValueStore {
     try await kv.delete(key.name)
   }
 
-  /// Watches a prefix. Returns when the member has created the watch.
+  /// Watches a prefix. Returns when the member has created the watch. See ``Watch`` for errors.
   public func watch<Value>(
     _ prefix: TypedPrefix<Value>,
     _ options: WatchOptions = WatchOptions()
@@ -66,7 +67,7 @@ extension KeyValueStore {
     TypedWatch(untyped: try await kv.scope.watch(prefix.range, options), prefix: prefix)
   }
 
-  /// Watches one key. Returns when the member has created the watch.
+  /// Watches one key. Returns when the member has created the watch. See ``Watch`` for errors.
   public func watch<Value>(
     _ key: TypedKey<Value>,
     _ options: WatchOptions = WatchOptions()

@@ -1,6 +1,8 @@
 extension Condition {
+  /// Holds if the key is present, even if its value cannot be decoded.
   public static func exists<Value>(_ key: TypedKey<Value>) -> Condition { exists(key.name) }
 
+  /// Holds if the key was never created, or has been deleted.
   public static func isMissing<Value>(_ key: TypedKey<Value>) -> Condition { isMissing(key.name) }
 
   /// The key has not been written or deleted since `entry` was read.
@@ -8,7 +10,8 @@ extension Condition {
     modRevision(of: entry.keyValue.key, .equal, entry.keyValue.modRevision)
   }
 
-  /// The key has the bytes to which `value` encodes. Another program may encode an equal value differently.
+  /// The key has the bytes to which `value` encodes. Another program may encode an equal value differently. Throws
+  /// `invalidArgument` if it cannot be encoded.
   public static func value<Value>(
     of key: TypedKey<Value>,
     equals value: Value
@@ -30,6 +33,7 @@ extension Operation {
     put(key.name, try key.encode(value), lease: lease)
   }
 
+  /// As `KV.delete`.
   public static func delete<Value>(_ key: TypedKey<Value>) -> Operation { delete(key.name) }
 }
 

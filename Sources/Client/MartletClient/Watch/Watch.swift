@@ -14,6 +14,8 @@
 ///
 /// Read by one task at a time: a second one gets `invalidArgument`. A slow reader holds the member
 /// back; nothing piles up here. Releasing the watch, or `cancel()`, ends it at the member.
+///
+/// Creating a watch is a read: it is safe to repeat, and throws the common errors of ``ClientError``.
 public struct Watch: AsyncSequence, Sendable {
   public typealias Element = WatchEvent
   public typealias Failure = ClientError
@@ -36,7 +38,7 @@ public struct Watch: AsyncSequence, Sendable {
     await reader.session.requestProgress()
   }
 
-  /// Ends the watch: a reader gets `canceled`.
+  /// Ends the watch: a reader gets `canceled`. Safe to repeat.
   public func cancel() async {
     await reader.session.end(.canceled())
   }
