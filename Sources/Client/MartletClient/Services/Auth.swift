@@ -89,7 +89,7 @@ public struct Auth: Sendable {
   }
 
   /// Replaces the password, and invalidates the user's tokens. A client that logs in as this user, including this one, must
-  /// be created again with the new password.
+  /// be created again with the new password. A user who was added without a password does not get one.
   public func changePassword(
     of name: String,
     to password: String
