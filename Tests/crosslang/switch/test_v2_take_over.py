@@ -12,6 +12,7 @@ import v2_requests
 from cluster_load import eventually
 from harness import Cluster, Member, etcdctl
 from seeds import IS_LONG, make_seed
+from support.status import Operator
 from support.unlinted import content, refusal
 from support.v2 import ask, expiration, extend_lease, wait_until_expired, write
 
@@ -186,7 +187,8 @@ def test_cluster(release, starts_late):
         assert not etcdctl(leader, "alarm", "list").stdout
 
 
-def test_an_import_that_fails_is_repeated():
+@pytest.mark.exhaustive
+def test_an_import_that_fails_is_reported_and_repeated():
     with v2_requests.v2_etcd() as member:
         for number in range(40):
             write(member, f"/d/{number}", value="v" * 50_000)
@@ -194,7 +196,8 @@ def test_an_import_that_fails_is_repeated():
         member.kill()
         member.flags.append("--quota-backend-bytes=1000000")
         become_martlet(member, wait=False)
-        eventually("a failure", lambda: "failed to import etcd's v2 store" in member.log())
+        eventually("a failure", lambda: "importing etcd's v2 store" in member.log())
+        assert "space exceeded" in Operator(member).wait_for_code("task-failing")["cause"]
         member.kill()
         member.flags.pop()
         member.start()

@@ -26,6 +26,7 @@ final class V2TakeOver: Sendable {
   private let hasPrefixFlag: Bool
   private let published = Mutex<Martletpb.V2Offer?>(nil)
 
+  private static let task: String = "importing etcd's v2 store"
   private static let pollInterval = Duration.milliseconds(100)
   private static let retryInterval = Duration.seconds(2)
   private static let peerTimeout = Duration.seconds(1)
@@ -64,6 +65,7 @@ final class V2TakeOver: Sendable {
   /// Returns when v2 keys may be served, or when the task is cancelled.
   func run() async {
     guard offer?.isSettled == false else { return }
+    defer { member.tasks.note(Self.task, nil) }
     var copy: EtcdV2Copy?
     var lastWarning = ContinuousClock.now
     while !Task.isCancelled {
@@ -77,10 +79,7 @@ final class V2TakeOver: Sendable {
         try? await Task.sleep(for: Self.pollInterval)
       } catch {
         guard !Task.isCancelled else { return }
-        member.logger.warning(
-          "failed to import etcd's v2 store; retrying",
-          metadata: ["error": "\(error)"]
-        )
+        member.tasks.note(Self.task, "\(error)")
         try? await Task.sleep(for: Self.retryInterval)
       }
     }
