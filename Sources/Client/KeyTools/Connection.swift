@@ -36,7 +36,7 @@ package struct Connection: Sendable {
     at endpoint: String? = nil
   ) async throws(ClientError) -> Response {
     if isRead, let onOutage {
-      let report: (ClientError) -> Void = { if !$0.isOverRate { onOutage($0) } }
+      let report: (ClientError) -> Void = { if !$0.isRateLimitExceeded { onOutage($0) } }
       return try await client.retrying(onFailure: report) {
         () async throws(ClientError) -> Response in
         try await send(method, request, isRead: isRead, at: endpoint)

@@ -10,7 +10,7 @@ extension ClientError {
     case .tooManyRequests, .leaderChanged, .timeoutWaitingForApply, .canceled: .again
     case .corrupt: .laterElsewhere
     case .notLeader, .invalidAuthToken, .authRevisionIsOld, .leaseLost, .conflict: .later
-    case .other where outcome == .refused: isOverRate ? .later : .never
+    case .other where outcome == .refused: isRateLimitExceeded ? .later : .never
     // A response above `responseBytesMax` stays too large.
     case .other: kind == .messageTooLarge ? .never : .later
     default: .never

@@ -47,7 +47,7 @@ public struct ClientError: Error, Sendable {
   }
 
   /// Whether the exceeded limit is the user's request rate. Unlike other limits, it admits the same request after a pause.
-  public var isRateLimitExceeded: Bool { isOverRate }
+  public var isRateLimitExceeded: Bool { code == .other && kind == .rateExceeded }
 
   /// Whether `proclaim` changed nothing because the candidate no longer leads. `code` is `other`, and `outcome` is
   /// `unknown`. The code `notLeader` refers to the cluster's Raft leader instead.

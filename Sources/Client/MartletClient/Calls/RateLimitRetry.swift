@@ -1,10 +1,3 @@
-import MartletRPC
-
-extension ClientError {
-  /// Whether the user's rate limit has rejected the request. Unlike other limits, it admits the same request later.
-  package var isOverRate: Bool { code == .other && kind == .rateExceeded }
-}
-
 /// Repeats `body` for as long as the user's rate limit rejects it, or until the task is cancelled.
 ///
 /// The pause does not grow, because the request competes with the user's others and may hold up a lock's queue.
@@ -16,7 +9,7 @@ package func retryingOverRate<Value>(
     do throws(ClientError) {
       return try await body()
     } catch {
-      guard error.isOverRate else { throw error }
+      guard error.isRateLimitExceeded else { throw error }
     }
     do {
       try await Task.sleep(for: .milliseconds(Int.random(in: 50...150)))

@@ -17,8 +17,8 @@ package enum RecipeError: Error, Hashable {
   package var text: String {
     switch self {
     case .sessionExpired: "mutex: session is expired"
-    case .noLeader: "election: no leader"
-    case .notLeader: "election: not leader"
+    case .noLeader: StatusKind.electionWithoutLeader.text
+    case .notLeader: StatusKind.notElectionLeader.text
     case .leaderKeyMissing: "\"leader\" field must be provided"
     case .watch(let reason): reason
     }
