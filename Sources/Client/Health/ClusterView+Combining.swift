@@ -15,8 +15,10 @@ extension ClusterView {
       guard let own = view.observer, let index = members.firstIndex(where: { $0.id == own.id })
       else { continue }
       if limits.isEmpty { limits = view.limits }
-      // An observer of an earlier release does not relay a divergence.
-      if members[index].report == nil || own.report?.divergence != nil {
+      // An observer of an earlier release does not relay the newer fields.
+      if members[index].report == nil || own.report?.divergence != nil
+        || (own.report?.memory != nil && members[index].report?.memory == nil)
+      {
         members[index].report = own.report
       }
       if members[index].version.isEmpty { members[index].version = own.version }

@@ -86,7 +86,7 @@ extension ClusterView {
     let target = named.count == 1 ? argument(for: named[0]) : "NAME"
     return [
       .init("Find out whose data differs:", "martletctl endpoint hashkv --cluster"),
-      .init("Stop that member and replace it:", "martletctl member replace \(target)"),
+      .replace(member: target, condition: "Stop that member and"),
       .init("Then disarm the alarm:", disarm),
     ]
   }

@@ -14,7 +14,7 @@ extension ClusterView {
   private func memoryProblems(of member: MemberHealth) -> [Problem] {
     guard let memory = member.report?.memory, memory.limitBytes > 0 else { return [] }
     var problems: [Problem] = []
-    let raise = Remedy.restart("Or give \(member.label) more memory, and restart it.")
+    let raise = Remedy.restart("If you can, give \(member.label) more memory, and restart it.")
     let percent: Int128 =
       (Int128(memory.keyIndexBytes) + Int128(memory.leaseBytes)) * 100 / Int128(memory.limitBytes)
     if percent >= Self.dataMemoryPercentMax {
@@ -22,11 +22,10 @@ extension ClusterView {
       let cause =
         "key index: \(ByteCount.text(memory.keyIndexBytes)), leases: \(ByteCount.text(memory.leaseBytes)), limit: \(ByteCount.text(memory.limitBytes))"
       let remedies: [Remedy] = [
-        .init("Find the prefixes with the most keys:", "martletctl usage"),
-        .restart(
-          "Delete keys, revoke leases, and compact the history. New keys reuse that memory, and a restart returns it."
+        raise, .init("Find the prefixes with the most keys:", "martletctl usage"),
+        .init(
+          "Delete keys in batches of a few thousand, because a request needs memory for each key that it deletes. Then compact the history. New keys reuse the memory, and the next start returns it."
         ),
-        raise,
       ]
       problems.append(Problem(.memoryLow, .warning, summary, cause: cause, remedies))
     }

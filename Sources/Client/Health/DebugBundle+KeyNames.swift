@@ -39,7 +39,7 @@ extension ClusterView {
     }
     var view: ClusterView = self
     view.settings = hidden(settings, \.name, \.value)
-    for index in limits.indices { view.limits[index].name = "prefix:PREFIX" }
+    for index in limits.indices { view.limits[index].name = "prefix:PREFIX-\(index + 1)" }
     for (index, member) in members.enumerated() {
       view.members[index].report?.settings?.values = hidden(
         member.report?.settings?.values,

@@ -26,11 +26,14 @@ package struct DebugBundle: Sendable {
       }
     }
     if let cluster = assessment.cluster { add("settings.txt", Self.settings(of: cluster)) }
+    if assessment.cluster?.setting("audit-reads") == "" {
+      missing.append("the value of audit-reads: it requires the root role")
+    }
     await addMetrics(assessment, connection)
     await addLoad(assessment, connection)
     let lines: [String] = [
       "Collected at \(Timestamp.now) by martletctl \(Release.martlet)\(BuildCommit.versionSuffix)",
-      "Key names: \(hasKeyNames ? "included" : "omitted")",
+      "Key names: \(hasKeyNames ? "included" : "omitted, with the metrics that have them as labels")",
       "The guide troubleshooting.md describes the files. The members' logs are not included.",
     ]
     add("README.txt", (lines + missing.map { "Missing: \($0)" }).joined(separator: "\n"))

@@ -72,7 +72,7 @@ package enum ProblemCode: String, CaseIterable, Sendable {
   case peerTLSFailed = "peer-tls-failed"
   /// Two members are connected, but a new TLS connection between them fails.
   /// - Risk: A member that restarts or loses its connections cannot return.
-  /// - Remedy: Correct the [peer certificates](security.md) before any restart. They need `serverAuth` and `clientAuth`, and a trusted issuer.
+  /// - Remedy: Correct the [peer certificates](security.md) before any restart, beginning with the member that all these problems name. They need `serverAuth` and `clientAuth`, and a trusted issuer.
   case peerHandshakeFailing = "peer-handshake-failing"
   /// A member runs at another peer URL than the member list has.
   /// - Risk: Peers may not find it after a restart.
@@ -142,7 +142,7 @@ package enum ProblemCode: String, CaseIterable, Sendable {
 
   /// The NOSPACE alarm is raised.
   /// - Risk: Writes that need space are rejected.
-  /// - Remedy: [Free space](space.md) or raise the quota, and disarm the alarm.
+  /// - Remedy: [Free space](space.md) or raise the quota, and disarm the alarm if it remains.
   case alarmNoSpace = "alarm-nospace"
   /// The store uses at least 80 % of its quota.
   /// - Risk: Writes are rejected at 100 %.
@@ -162,13 +162,13 @@ package enum ProblemCode: String, CaseIterable, Sendable {
   case diskFailing = "disk-failing"
   /// The key index and the leases take at least 40 % of a member's memory limit.
   /// - Risk: They cannot be evicted. If they keep growing, the kernel kills all members at about the same time.
-  /// - Remedy: Delete keys, revoke leases and compact, or [add memory](troubleshooting.md#memory).
+  /// - Remedy: [Add memory](troubleshooting.md#memory), or delete keys in small batches and compact.
   case memoryLow = "memory-low"
   /// A member has closed client connections to stay within its memory limit.
   /// - Risk: The calls of those clients have failed.
   /// - Remedy: Find the clients that request more than they read, or add memory.
   case connectionsClosed = "connections-closed"
-  /// A member has started at least three times within an hour without a clean stop before.
+  /// A member has restarted after a crash or a kill at least three times within an hour. A clean stop resets the count.
   /// - Risk: Each restart interrupts its clients, and the cause may affect all members.
   /// - Remedy: Look for a [crash report](troubleshooting.md#a-crash), a lack of memory, or a failing liveness probe.
   case repeatedRestarts = "repeated-restarts"

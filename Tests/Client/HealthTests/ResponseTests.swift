@@ -97,6 +97,7 @@ import Testing
         - Start it. If it is running, check the network from a to http://10.0.0.3:2380.
         - If its machine or its disk is lost, replace it:
             martletctl member replace c
+        Code: member-down
       """
     #expect(Assessment(view).text() == expected)
   }

@@ -67,7 +67,7 @@ def test_a_bundle_has_no_secrets_and_needs_no_quorum(tmp_path):
 
 def test_a_bundle_without_a_server_says_so(tmp_path):
     words = ["debug", "bundle", f"--endpoints=127.0.0.1:{free_port()}"]
-    assert ctl(*words, str(tmp_path / "b")).returncode == 0
+    assert ctl(*words, str(tmp_path / "b")).returncode == 1
     assert "connection refused" in unpacked(tmp_path / "b")["README.txt"]
     assert "No such file" in ctl(*words, str(tmp_path / "missing/b")).stderr
     assert ctl(*words).returncode == 128

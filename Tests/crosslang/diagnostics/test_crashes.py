@@ -33,7 +33,7 @@ def test_a_fatal_signal_is_reported(name):
         member.process.send_signal(signal.Signals[name])
         report = report_of(member, signal.Signals[name])
         version = re.search(r"martlet Version: (.*)", output(martlet_binary(), "--version"))[1]
-        build = re.search(rf"{name}.*\nversion: {version}.*\nbuild ID: (\w+)\nthread: .+\nstack:\n", report)[1]
+        build = re.search(rf"{name}, sent by another process\nversion: {version}.*\nbuild ID: (\w+)\nthread: .+\nstack:\n", report)[1]
         with open(martlet_binary(), "rb") as program:
             assert bytes.fromhex(build) in program.read(1 << 16)
         assert "  martlet+0x" in report and "secret" not in report
@@ -100,7 +100,7 @@ def test_a_trap_in_the_static_program_is_traced_with_the_files_of_the_release(re
 
 def test_repeated_crashes_are_reported_until_a_clean_stop():
     with Member("martlet") as member:
-        operator, record = Operator(member), pathlib.Path(member.data_dir, "member/CRASHES")
+        operator, record = Operator(member), pathlib.Path(member.directory, "data/member/CRASHES")
         for count in range(3):
             eventually("the record", lambda count=count: len(record.read_text().splitlines()[0].split()) == count + 1)
             assert operator.status()["problems"] == []

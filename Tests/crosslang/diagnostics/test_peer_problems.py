@@ -14,9 +14,9 @@ pytestmark = pytest.mark.slow
 @pytest.fixture(params=[RelayedCluster, pytest.param(Cluster, marks=pytest.mark.exhaustive)])
 def cluster(request, tmp_path):
     cluster = request.param("martlet")
-    cluster.authority = Authority(tmp_path)
+    cluster.authority = Authority(tmp_path, days=90)
     for member in cluster.members:
-        member.files = cluster.authority.issue(member.name)
+        member.files = cluster.authority.issue(member.name, days=90)
         url = f"https://127.0.0.1:{member.peer_port}"
         member.initial_cluster = member.initial_cluster.replace("http:", "https:")
         member.flags += [f"--listen-peer-urls={url}", f"--initial-advertise-peer-urls={url}", "--peer-client-cert-auth",
@@ -58,7 +58,7 @@ def test_unusable_certificates_are_reported_while_the_connections_last(cluster, 
              else Authority(tmp_path, "other").issue("new"))
     install(wrong, member)
     assert operator.wait_for_code("peer-handshake-failing")["severity"] == "warning"
-    install(cluster.authority.issue("right"), member)
+    install(cluster.authority.issue("right", days=90), member)
     operator.wait_until_healthy()
 
 

@@ -164,7 +164,7 @@ def test_the_process_and_its_sockets_stay_within_the_limit(server):
 
 
 @pytest.mark.parametrize("has_lease", [False, True])
-def test_status_warns_while_the_member_can_still_restart(server, has_lease):
+def test_status_warns_while_a_restart_and_the_remedy_still_work(server, has_lease):
     pb, operator = server.pb, Operator(server)
     lease = server.lease.LeaseGrant(pb.LeaseGrantRequest(TTL=3600)).ID if has_lease else 0
     while operator.status()["health"] == "healthy":
@@ -174,4 +174,9 @@ def test_status_warns_while_the_member_can_still_restart(server, has_lease):
     assert [problem["code"] for problem in operator.status()["problems"]] == ["memory-low"]
     server.kill()
     server.start()
-    put(server, b"last", b"value")
+    for byte in range(256):
+        batch = pb.DeleteRangeRequest(key=bytes([byte]), range_end=bytes([(byte + 1) % 256]))
+        revision = eventually("a deletion", lambda batch=batch: server.kv.DeleteRange(batch, timeout=10)).header.revision
+    server.kv.Compact(pb.CompactionRequest(revision=revision, physical=True), timeout=60)
+    assert server.stop() == 0
+    Operator(server.start()).wait_until_healthy()

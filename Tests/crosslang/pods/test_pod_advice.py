@@ -51,3 +51,11 @@ def test_swapped_volumes_and_a_loss_after_scaling_down(kubernetes, tmp_path):
     release.apply(replicaCount=1)
     release.lose_volumes(0)
     assert "replicaCount" not in release.wait_for_reason(0, "VolumesLost")
+
+
+def test_a_fence_that_cannot_be_updated(kubernetes):
+    release = Release(kubernetes, replicaCount=1).apply()
+    with release.stopped(0):
+        obstacle = next(release.volume(0).rglob("POD")).parent / "FENCED/obstacle"
+        obstacle.mkdir(parents=True)
+    release.wait_for_reason(0, "Serving", "cannot write to its volume")

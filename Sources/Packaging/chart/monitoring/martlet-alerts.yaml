@@ -86,7 +86,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Keys and leases take {{ humanizePercentage $value }} of the memory limit of {{ $labels.instance }}."
-          description: Delete keys, revoke leases and compact the history, or add memory.
+          description: Add memory, or delete keys in small batches and compact the history.
           runbook: problem-reference.md#memory-low
       - alert: MartletConnectionsClosed
         expr: increase(martlet_memory_closed_connections_total[15m]) > 0

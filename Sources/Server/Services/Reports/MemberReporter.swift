@@ -168,7 +168,7 @@ package final class MemberReporter: Sendable {
     return shared.local.peers.handshakeFailures.map {
       .init(
         memberID: $0.peer.rawValue,
-        failure: $0.fault.text(isManaged: shared.settings.managed != nil)
+        failure: $0.fault.reason
       )
     }
   }

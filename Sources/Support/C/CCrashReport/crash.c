@@ -96,7 +96,9 @@ static void report(int number, siginfo_t *info, void *context) {
     alarm(REPORT_SECONDS_MAX);
     char thread[17] = "";
     prctl(PR_GET_NAME, thread);
-    const char *sender = info->si_code == SI_USER ? ", sent by another process" : "";
+    // The guard of LMDB's calls raises a signal again that it has received.
+    const int is_sent = info->si_code == SI_USER || (info->si_code == SI_TKILL && number != SIGABRT);
+    const char *sender = is_sent ? ", sent by another process" : "";
     print((const char *[]){"\n", files[0].name, " crashed: ", signal_names[number], sender, "\n", build,
                            "thread: ", thread, "\nstack:\n", NULL});
     int count = 0;

@@ -23,19 +23,23 @@ enum BundleCommand {
   private static let blockBytes: Int = 512
 
   private static func run(_ invocation: Invocation) async throws {
-    guard invocation.arguments.count == 1, let path = invocation.arguments.first else {
-      throw Failure.badArguments("debug bundle expects one argument, such as bundle.tar.gz")
+    guard invocation.arguments.count == 1, let path = invocation.arguments.first,
+      !["", "-"].contains(path), !path.hasSuffix("/")
+    else {
+      throw Failure.badArguments("debug bundle expects the name of one file, such as bundle.tar.gz")
     }
-    let bundle: DebugBundle = try await invocation.withConnection { connection in
+    let (bundle, hasReport): (DebugBundle, Bool) = try await invocation.withConnection {
+      connection in
       let assessment: Assessment = try await ClusterSurvey.assess(
         connection.client,
         timeout: connection.timeout
       )
-      return await DebugBundle(
+      let bundle: DebugBundle = await DebugBundle(
         assessment,
         connection,
         hasKeyNames: invocation.flags.bool("key-names")
       )
+      return (bundle, assessment.cluster != nil)
     }
     let archive: [UInt8] =
       bundle.files.flatMap { entry("martlet-bundle/\($0)", $1) } + zeros(2 * blockBytes)
@@ -46,6 +50,9 @@ enum BundleCommand {
     try file.commit(.ifPossible)
     for line in bundle.missing { Streams.warn("Missing: \(line)") }
     Streams.print("Bundle saved at \(path)")
+    guard hasReport else {
+      throw Failure(.error, "the bundle is incomplete: no endpoint describes the cluster")
+    }
   }
 
   /// A file in the ustar format of POSIX. Its name must be ASCII, and shorter than 100 bytes.
