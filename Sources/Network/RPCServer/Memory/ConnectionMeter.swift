@@ -37,21 +37,10 @@ final class ConnectionMeter: ChannelDuplexHandler {
 
   /// Closes the socket at once. The later handlers would wait for the client to read their last output.
   func close() {
-    discardOutputOnClose()
+    // A reset: the kernel would keep the unsent output for minutes, at the expense of this process's cgroup.
+    let socket = context?.channel as? any SocketOptionProvider
+    _ = socket?.setSoLinger(linger(l_onoff: 1, l_linger: 0))
     context?.close(promise: nil)
-  }
-
-  func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
-    // Its output is incomplete in any case.
-    if isStalled, mode == .all { discardOutputOnClose() }
-    context.close(mode: mode, promise: promise)
-  }
-
-  /// The kernel would keep the output of a closed socket for minutes, at the expense of this process's cgroup.
-  private func discardOutputOnClose() {
-    _ = (context?.channel as? any SocketOptionProvider)?.setSoLinger(
-      linger(l_onoff: 1, l_linger: 0)
-    )
   }
 
   func channelWritabilityChanged(context: ChannelHandlerContext) {

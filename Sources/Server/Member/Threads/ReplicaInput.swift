@@ -104,7 +104,7 @@ extension ReplicaThread {
     package var members: @Sendable (MemberTable) -> Void
     /// Events that the metrics count.
     package var noted: @Sendable (Note) -> Void
-    /// The member cannot continue, for the given reason.
+    /// Takes the reason why the member cannot continue.
     package var fatal: FailureLatch
 
     package init(

@@ -18,10 +18,9 @@ final class AuditInterceptor: AdmittingInterceptor {
   /// The keys of larger leases are only counted, because listing them would hold up the event loop.
   private static let leaseKeysMax = 1000
   /// Locks and elections report these errors without their codes, and some have the code `InvalidArgument`.
-  private static let denials: Set<String> = Set(
-    [RequestError.permissionDenied, .invalidAuthToken, .userEmpty, .authenticationFailed]
-      .map { RPCStatus($0).message }
-  )
+  private static let denials: Set<StatusKind?> = [
+    .permissionDenied, .invalidAuthToken, .userNameEmpty, .authenticationFailed,
+  ]
 
   init(_ log: AuditLog, leases: LeaseRegistry, auth: PublishedAuth) {
     self.auth = auth
@@ -59,10 +58,7 @@ final class AuditInterceptor: AdmittingInterceptor {
       if isAudited(request) { write(request) }
       return
     }
-    if request.isRejected
-      || (request.code == .resourceExhausted
-        && StatusKind(message: request.errorMessage)?.isOverLimit == true)
-    {
+    if request.isRejected || StatusKind(message: request.errorMessage)?.isOverLimit == true {
       writeThrottled(request, .limited, isDenied: true)
     } else if Self.isDenial(request) {
       writeThrottled(request, .denied, isDenied: true)
@@ -88,7 +84,7 @@ final class AuditInterceptor: AdmittingInterceptor {
 
   private static func isDenial(_ request: ClientRequest) -> Bool {
     request.code == .permissionDenied || request.code == .unauthenticated
-      || denials.contains(request.errorMessage)
+      || denials.contains(StatusKind(message: request.errorMessage))
   }
 
   private func write(_ request: ClientRequest) {

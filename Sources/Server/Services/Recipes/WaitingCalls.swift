@@ -79,7 +79,7 @@ package final class WaitingCalls: Sendable {
   private func status(_ error: any Error) -> RPCStatus {
     if state.withLock({ $0.isStopped }) { return RPCStatus(.serverStopped) }
     switch error {
-    case let error as RPCError where error.status != RPCStatus(.noSpace):
+    case let error as RPCError where error.status.kind != .noSpace:
       switch error.code {
       case .unavailable, .deadlineExceeded, .canceled, .resourceExhausted: return error.status
       default: return RPCStatus(.unknown, error.status.message)

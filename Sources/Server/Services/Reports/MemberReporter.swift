@@ -166,10 +166,7 @@ package final class MemberReporter: Sendable {
   private func handshakeFailures() async -> [Martletpb.HandshakeFailure] {
     await handshakes.value(within: Self.queryTimeout)
     return shared.local.peers.handshakeFailures.map {
-      .init(
-        memberID: $0.peer.rawValue,
-        failure: $0.fault.reason
-      )
+      .init(memberID: $0.peer.rawValue, failure: $0.fault.reason)
     }
   }
 
