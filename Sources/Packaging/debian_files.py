@@ -40,3 +40,5 @@ def install_debian_files(root: pathlib.Path) -> None:
     # Policy requires a reference to the system's copy of the license in place of its text.
     write(COPYRIGHT, documents / "copyright")
     write(changelog(), documents / "changelog.gz")
+    write("# Profilers need the function names. The debug information is removed.\nmartlet: unstripped-binary-or-object\n",
+          root / "usr/share/lintian/overrides/martlet")
