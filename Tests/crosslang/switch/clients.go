@@ -58,7 +58,9 @@ func write(index int, client *clientv3.Client) {
 func watch(index int, client *clientv3.Client, last int64) {
 	for response := range client.Watch(background, "load/", clientv3.WithPrefix(), clientv3.WithRev(last+1)) {
 		// This release of the client does not renew the token of a watch, after a restart of etcd either.
-		if client.Username != "" && strings.Contains(fmt.Sprint(response.Err()), "invalid auth token") {
+		// Nor does it repeat a login that etcd fails during an election.
+		cause := fmt.Sprint(response.Err())
+		if client.Username != "" && (strings.Contains(cause, "invalid auth token") || strings.Contains(cause, "leader changed")) {
 			time.Sleep(100 * time.Millisecond)
 			watch(index, client, last)
 		}
