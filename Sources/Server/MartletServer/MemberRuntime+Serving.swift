@@ -241,6 +241,7 @@ extension MemberRuntime {
       try await StoreChecker(local, hasher: hasher).checkBeforeServing()
     }
     revocations?.update()
+    context.space.inheritAlarms()
     logPublished()
     for warning in configuration.transportSecurityWarnings {
       context.logger.warning("\(warning)")

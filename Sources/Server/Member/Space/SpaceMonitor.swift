@@ -120,8 +120,9 @@ package final class SpaceMonitor: Sendable {
     }
   }
 
-  /// Records the alarms that the member found at its start, except those of other members.
-  private func inheritAlarms() {
+  /// Records the alarms that the member found at its start, except those of other members. Call it before clients are served, so
+  /// that their first compaction counts as a later one.
+  package func inheritAlarms() {
     let members = member.status.memberList
     let found = raisedAlarms.filter { $0 == member.memberID || members[$0] == nil }
     alarms.withLock { $0.inherit(found, compactedRevision: store.compactedRevision) }
