@@ -191,7 +191,8 @@ def test_cluster(release, starts_late):
 def test_an_import_that_fails_is_reported_and_repeated():
     with v2_requests.v2_etcd() as member:
         for number in range(40):
-            write(member, f"/d/{number}", value="v" * 50_000)
+            # Values that compress well would fit after the next flush.
+            write(member, f"/d/{number}", value=os.urandom(50_000).hex())
         expected = dump(member)
         member.kill()
         member.flags.append("--quota-backend-bytes=1000000")
