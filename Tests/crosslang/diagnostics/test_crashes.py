@@ -18,7 +18,7 @@ from support.status import Operator
 pytestmark = pytest.mark.slow
 
 release, unpacked = artifacts.release, artifacts.unpacked
-NOBODY = 65534
+UNPRIVILEGED_UID = 65534
 
 
 def report_of(member: Member, *signals: int) -> str:
@@ -81,13 +81,13 @@ def test_a_trap_in_the_static_program_is_traced_with_the_files_of_the_release(re
     member = Member("martlet")
     program = shutil.copy(unpacked / "bin/martlet", member.directory)
     assert "WorkerThread" in output("nm", program) and ".debug_line" not in output("readelf", "-S", program)
-    os.chown(member.directory, NOBODY, NOBODY)
-    command = ["setpriv", f"--reuid={NOBODY}", program, *member.command()[1:]]
+    os.chown(member.directory, UNPRIVILEGED_UID, UNPRIVILEGED_UID)
+    command = ["setpriv", f"--reuid={UNPRIVILEGED_UID}", program, *member.command()[1:]]
     member.command = lambda: command
     with member:
         # A precondition fails if the thread for a report cannot be created.
         Operator(member).status()
-        output("setpriv", f"--reuid={NOBODY}", "prlimit", f"--pid={member.process.pid}", "--nproc=1")
+        output("setpriv", f"--reuid={UNPRIVILEGED_UID}", "prlimit", f"--pid={member.process.pid}", "--nproc=1")
         Operator(member).status()
         (tmp_path / "crash.txt").write_text(report_of(member, signal.SIGILL, signal.SIGTRAP))
     symbols = only(release, "*-symbols-*")

@@ -5,7 +5,7 @@ import MartletRPC
 ///
 /// Changes return the new member list. Besides the common errors of ``ClientError``, they throw `memberNotFound` for an
 /// unknown ID, `invalidMemberURLs` or `peerURLExists` for unusable URLs, and `unhealthy` or `notEnoughStartedMembers` if they
-/// would endanger the quorum. All are idempotent, but a repeated addition, removal or promotion is refused: check `members()`
+/// would endanger the quorum. All are idempotent, but a repeated addition, removal or promotion is rejected: check `members()`
 /// after an unknown outcome.
 public struct Cluster: Sendable {
   var scope: CallScope

@@ -218,7 +218,7 @@ public struct Maintenance: Sendable {
   }
 
   /// Takes a step of a downgrade. Returns the cluster's version. Throws `invalidDowngradeFormat` or `invalidDowngradeTarget`.
-  /// A repeated `enable` is refused, usually with `downgradeInProgress`, and a repeated `cancel` with `noDowngrade`.
+  /// A repeated `enable` is rejected, usually with `downgradeInProgress`, and a repeated `cancel` with `noDowngrade`.
   @discardableResult
   public func downgrade(_ step: DowngradeStep) async throws(ClientError) -> String {
     var request = Etcdserverpb.DowngradeRequest()
