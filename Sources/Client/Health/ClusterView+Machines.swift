@@ -45,7 +45,7 @@ extension ClusterView {
     let accept: Remedy =
       hasQuorum
       ? .init(
-        "If the member has moved there, accept the copy. That shuts out the original:",
+        "If the member has moved there, accept the copy. That fences the original:",
         "martletctl member update \(argument(for: member)) --peer-urls \(list)"
       )
       : .init(

@@ -36,11 +36,11 @@ package final class HolderRegistry: Sendable {
 
   package var table: Martletpb.HolderTable { state.withLock { $0 } }
 
-  /// Grows whenever a process is shut out. No message is accepted on a stream of an earlier epoch, so every peer that this
+  /// Grows whenever a process is fenced. No message is accepted on a stream of an earlier epoch, so every peer that this
   /// member listens to has learned of the exclusion from its greeting.
   var epoch: Int { exclusions.load(ordering: .acquiring) }
 
-  /// `body` returns whether it has shut out a process. The result is the epoch after the change.
+  /// `body` returns whether it has fenced a process. The result is the epoch after the change.
   @discardableResult
   package func change(_ body: (inout Martletpb.HolderTable) -> Bool) -> Int {
     let (isChanged, epoch) = state.withLock { table -> (Bool, Int) in

@@ -8,7 +8,7 @@ struct ConfirmMoveCommand: ParsableCommand {
     discussion: """
       For a member that has stopped as a copy, or that waits because too few peers are running. \
       Delete the original first, and use its last state: without a quorum of other members, nothing \
-      can shut out the original or replace writes that the copy lacks.
+      can fence the original or replace writes that the copy lacks.
       """
   )
 

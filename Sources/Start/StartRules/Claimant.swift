@@ -46,7 +46,7 @@ package struct Claimant: Sendable {
   }
 
   package enum Obstacle: Sendable, Equatable {
-    /// Too few voters respond to shut out the previous holder.
+    /// Too few voters respond to fence the previous holder.
     case quorum
     /// A peer is connected to the previous holder.
     case previousHolder
@@ -254,7 +254,7 @@ package struct Claimant: Sendable {
       round >= Self.patienceRounds && !survey.showsLaterRun(of: self)
       && (isClaimed || latest.generation == recorded.own?.generation ?? 0)
     let isUnsuspected: Bool = isLatest && !survey.reports.contains(where: \.hasSeenCopies)
-    // Nothing suggests a second directory, so the member does not wait for a quorum that could shut one out.
+    // Nothing suggests a second directory, so the member does not wait for a quorum that could fence one.
     let isVouchedFor: Bool =
       isConfirmed || (isListed && (isLatest || survey.hasEarlierRelease))
       || (change == .addressAndBoot && isUnsuspected && !survey.holders.isEmpty)

@@ -169,7 +169,7 @@ final class ClaimSearch: Sendable {
       "to replace the original, run `martletctl member update \(peer.memberID) --peer-urls \(urls)`. "
         + "Without a quorum, \(confirm)"
     case .quorum where claimant.members.voters.map(\.id) == [peer.memberID]:
-      "no peer can shut out the original of the only voter. Delete the original, then \(confirm)"
+      "no peer can fence the original of the only voter. Delete the original, then \(confirm)"
     case .quorum:
       "start the other members, and name their new addresses in \(flag). If they cannot run, and "
         + "this member's original will never run again, \(confirm)"

@@ -135,7 +135,7 @@ def migrate_machine(world: Fleet, rng: Random) -> None:
     if not world.shape.is_managed:
         world.ctl(f"member update {host.member} --peer-urls {peer_url(host)}")
     elif world.shape.voters == 1 and world.shape.has_replica:
-        # No other voter can shut out the original.
+        # No other voter can fence the original.
         world.do("martletutl confirm-move --data-dir data", host, has_quorum=False)
     host.server.launch()
     if world.was_cloned and world.shape.is_managed:

@@ -64,14 +64,14 @@ extension Martletpb.HolderTable {
     return other.own.map(isReplaced) == true ? .replaced : nil
   }
 
-  /// Records that the peers have reached this directory, which shuts out a former one at another address.
+  /// Records that the peers have reached this directory, which fences a former one at another address.
   package mutating func noteReached(at address: String, inOtherFiles: Bool) {
     lineage = presumedLineage
     if inOtherFiles || own?.address != address { own?.moves &+= Martletpb.Holder.takeOverMoves }
     own?.address = address
   }
 
-  /// Takes the later holders from the table of an admitted peer. Returns whether that has shut out a process.
+  /// Takes the later holders from the table of an admitted peer. Returns whether that has fenced a process.
   @discardableResult
   package mutating func learn(from other: Self) -> Bool {
     var shutsOut = false
@@ -81,7 +81,7 @@ extension Martletpb.HolderTable {
     return shutsOut
   }
 
-  /// Records a holder unless a later one is known. Returns whether that has shut out a process.
+  /// Records a holder unless a later one is known. Returns whether that has fenced a process.
   @discardableResult
   package mutating func record(_ holder: Martletpb.Holder) -> Bool {
     let known: Martletpb.Holder = self.holder(of: holder.memberID) ?? .init()
