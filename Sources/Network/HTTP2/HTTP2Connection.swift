@@ -28,8 +28,9 @@ package final class HTTP2Connection: ChannelInboundHandler {
 
   /// The size of the output buffer that a connection keeps while it is idle, in bytes.
   static let outputBytesKept = 8 << 10
-  /// The size of the output buffer when there is more to send, in bytes.
-  static let outputBytesMax = 64 << 10
+  /// The size of the output buffer when there is more to send, in bytes. With the overhead of TLS, that still fits into the
+  /// 64 KiB of its buffer, and of a TCP segment before offloading.
+  static let outputBytesMax = 63 << 10
   /// The most bytes written before other connections of the event loop get their turn. The socket of a peer
   /// that reads as fast as we write never fills, so it sets no limit.
   static let turnBytesMax = 512 << 10
@@ -145,7 +146,7 @@ package final class HTTP2Connection: ChannelInboundHandler {
       }
       output.clear(minimumCapacity: room)
       let written = output.writeWithUnsafeMutableBytes(minimumWritableBytes: room) {
-        session.produce(into: $0, now: now)
+        session.produce(into: UnsafeMutableRawBufferPointer(rebasing: $0[..<room]), now: now)
       }
       total += written
       if written > 0 { context.writeAndFlush(wrapOutboundOut(output), promise: nil) }

@@ -70,7 +70,7 @@ final class BackpressuredResponse: @unchecked Sendable {
   private var stall: Scheduled<Void>?
   /// The right to make the response. Each piece that waits for the client holds it as well.
   private var turn: ResponseScheduler.Turn?
-  /// The capacity of the buffer for the next piece, in bytes.
+  /// The capacity of the buffer for the next message, in bytes.
   private var pieceCapacity = 4096
 
   private let start = MonotonicTime.now
@@ -139,8 +139,13 @@ final class BackpressuredResponse: @unchecked Sendable {
       if let stamp, responder.shared.auth.hasOutdated(stamp) {
         step = .failed(RPCStatus(.oldAuthRevision))
       }
-      pieceCapacity = piece.count + Self.pieceCapacityMargin
-      let bytes = SharedBytes(piece.takeBlock(nextCapacity: 0, owner: turn))
+      var owner: (any AnyObject & Sendable)? = turn
+      if case .messages = framing {
+        pieceCapacity = piece.count + Self.pieceCapacityMargin
+      } else if piece.count > ResponseScheduler.responseBytes {
+        owner = responder.shared.responses.hold(piece.count, with: turn)
+      }
+      let bytes = SharedBytes(piece.takeBlock(nextCapacity: 0, owner: owner))
       let announced = length
       let outcome = step
       responder.calls.withCall(call) { self.send(bytes, announced, outcome, $0) }
@@ -150,7 +155,7 @@ final class BackpressuredResponse: @unchecked Sendable {
     }
   }
 
-  private static let pieceCapacityMargin = 1024
+  static let pieceCapacityMargin = 1024
 
   private func send(_ piece: SharedBytes, _ length: Int?, _ step: Step, _ call: ServerCall) {
     responder.eventLoop.assertInEventLoop()

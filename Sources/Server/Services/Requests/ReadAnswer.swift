@@ -26,6 +26,7 @@ final class ReadAnswer: ResponseSource, @unchecked Sendable {
   /// Whether the call has changed something already. Then no error may say that it has not.
   private let isChange: Bool
   let waitsForDisk: Bool
+  var worksAhead: Bool { member.responses.hasSpareRoom }
 
   /// How many keys are measured at a time, which takes milliseconds.
   private static let measuredKeysMax = 10_000
@@ -59,8 +60,7 @@ final class ReadAnswer: ResponseSource, @unchecked Sendable {
       switch stage {
       case .asked(let request):
         try begin(request, reader)
-        // Such a response is usually short, so this saves a round trip through the event loop.
-        guard waitsForDisk, case .made = stage else { return .more }
+        guard case .made = stage else { return .more }
         return next(reader: reader, into: &piece, announce)
       case .measuring(let request, let draft):
         try measure(request, draft, reader)
@@ -93,11 +93,9 @@ final class ReadAnswer: ResponseSource, @unchecked Sendable {
     _ reader: StoreReader,
     into piece: inout ByteWriter
   ) throws(StoreError) -> BackpressuredResponse.Step {
-    let hasMore = try pieces.next(
-      bytesMax: member.responses.pieceBytes,
-      reader: reader,
-      into: &piece
-    )
+    let bytesMax: Int = member.responses.pieceBytes
+    _ = piece.reserve(min(pieces.length, bytesMax + BackpressuredResponse.pieceCapacityMargin))
+    let hasMore = try pieces.next(bytesMax: bytesMax, reader: reader, into: &piece)
     return hasMore ? .more : .last
   }
 

@@ -14,9 +14,18 @@ package final class ResponseBudget: Sendable {
   /// Whether there is room for another answer.
   var isOpen: Bool { bytesHeld.load(ordering: .relaxed) < bytesMax }
 
-  /// How many bytes of a response to make at a time: few while the bound is reached.
-  var pieceBytes: Int { isOpen ? ResponseScheduler.responseBytes / 2 : Self.smallPieceBytes }
+  /// Whether so few responses are in progress that each may trade memory for speed. The bound is half of what one
+  /// connection may buffer.
+  var hasSpareRoom: Bool { bytes + 2 * Self.largePieceBytes < bytesMax / 16 }
 
+  /// How many bytes of a response to make at a time: few while the bound is reached.
+  var pieceBytes: Int {
+    if hasSpareRoom { return Self.largePieceBytes }
+    return isOpen ? ResponseScheduler.responseBytes / 2 : Self.smallPieceBytes
+  }
+
+  /// Holds a pair with a value of 1 MiB, which would otherwise be copied into the cache for the following pieces.
+  private static let largePieceBytes = 1088 << 10
   private static let smallPieceBytes = 32 << 10
 
   /// The bytes held now.
