@@ -1,3 +1,4 @@
+import Glibc
 import Logging
 import MartletAuth
 import MartletBase
@@ -12,6 +13,7 @@ import MartletReplica
 import MartletStorage
 import MartletTelemetry
 import MartletThreads
+import NIOCore
 
 /// The Maintenance service of one event loop.
 final class StoreMaintenanceService: MaintenanceService {
@@ -151,9 +153,17 @@ final class StoreMaintenanceService: MaintenanceService {
     _ call: ServerCall
   ) {
     let (loop, shared, id) = (loop, loop.shared, call.id)
+    let cancellation = loop.responder.cancellationFlag(of: id)
     whenFlushed(call) { result in
+      defer { loop.calls.eventLoop.execute { loop.responder.removeCancellationFlag(of: id) } }
       do {
         try result.get()
+        // Otherwise the new file would get the revisions that are about to be deleted.
+        let compacted: Revision = shared.store.compactedRevision
+        while shared.store.finishedCompaction < min(compacted, shared.store.compactedRevision) {
+          if cancellation.isSet || shared.local.isStopping { throw StorageError.cancelled }
+          usleep(10_000)
+        }
         try Defragmenter(
           storage: shared.storage,
           directory: shared.settings.databaseDirectory,
@@ -225,7 +235,10 @@ final class StoreMaintenanceService: MaintenanceService {
     _ body: @escaping @Sendable (Result<Void, FlushError>) -> Void
   ) {
     let (loop, readers, id) = (loop, loop.shared.readers, call.id)
-    guard readers.hasRoom else { return call.finish(RPCStatus(.tooManyRequests)) }
+    guard readers.hasRoom else {
+      loop.responder.removeCancellationFlag(of: id)
+      return call.finish(RPCStatus(.tooManyRequests))
+    }
     let flushed = ReplicaThread.Input.flushAll { result in
       if !readers.submit({ _ in body(result) }) {
         loop.calls.finishCall(id, RPCStatus(.serverStopped))

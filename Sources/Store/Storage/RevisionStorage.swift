@@ -76,6 +76,9 @@ package protocol RevisionStorage: AnyObject, Sendable {
   var bytesAllocated: Int { get }
 
   /// The size of the pages that hold data, in bytes, as of the last commit.
+  var bytesOccupied: Int { get }
+
+  /// About the size that a defragmentation would leave, as of the last commit. Hidden records and the gaps in pages do not count.
   var bytesInUse: Int { get }
 
   /// The space that the committed revisions take, divided by what `RecordSpace` estimates for them without compression.
@@ -101,9 +104,8 @@ package protocol RevisionStorage: AnyObject, Sendable {
   /// allocated beyond its end.
   var spareBytes: Int { get }
 
-  /// Cancels the exports with this purpose that have caused the file to retain more than `bytesMax`
-  /// of unused space.
-  func cancelExports(for purpose: ExportPurpose, retainingOver bytesMax: Int)
+  /// Cancels the exports of the current file that retain too much of it.
+  func cancelExports(where isExcessive: ExportJudge)
 
   /// Opens the copy at `path`, whose structure must have been checked, so that `install` has little left to
   /// do. Readers and commits continue meanwhile. It may be called repeatedly; only the last copy is kept.
@@ -126,14 +128,8 @@ package protocol RevisionStorage: AnyObject, Sendable {
   /// Gives the memory of pages that were mapped by reading back to the system; later reads fetch them again.
   func dropResidentPages()
 
-  /// How many deleted revisions are only hidden, so that the file may still have their records.
-  var hiddenCount: Int { get }
-
-  /// Erases hidden records where deletions have left few others, in one short transaction. Returns false if there were none.
-  func packSparseRecords() throws(StorageError) -> Bool
-
-  /// Erases the next hidden records from `first` on, in one short transaction. Returns where to continue; nil at the end.
-  func eraseHidden(from first: ChangeRevision) throws(StorageError) -> ChangeRevision?
+  /// Frees space that hidden records take, in one short transaction. Returns false if `DeletionPolicy` asks for none.
+  func packSparseRecords(quotaBytes: Int?) throws(StorageError) -> Bool
 }
 
 extension ChangeRevision {
@@ -146,6 +142,8 @@ extension ChangeRevision {
 extension RevisionStorage {
   package var bytesAllocated: Int { bytesOnDisk }
 
+  package var bytesOccupied: Int { bytesInUse }
+
   package var compressionRatio: Double { 1 }
 
   package var startsFromIndex: Bool { false }
@@ -154,13 +152,7 @@ extension RevisionStorage {
 
   package var indexBytes: Int { 0 }
 
-  package var hiddenCount: Int { 0 }
-
-  package func packSparseRecords() throws(StorageError) -> Bool { false }
-
-  package func eraseHidden(from first: ChangeRevision) throws(StorageError) -> ChangeRevision? {
-    nil
-  }
+  package func packSparseRecords(quotaBytes: Int?) throws(StorageError) -> Bool { false }
 
   package func restoreReads() throws(StorageError) {}
 
@@ -172,7 +164,7 @@ extension RevisionStorage {
 
   package var spareBytes: Int { 0 }
 
-  package func cancelExports(for purpose: ExportPurpose, retainingOver bytesMax: Int) {}
+  package func cancelExports(where isExcessive: ExportJudge) {}
 
   package func prepareInstall(from path: String) throws(StorageError) {}
 
@@ -233,15 +225,9 @@ package protocol RevisionReader: AnyObject {
     through last: ChangeRevision,
     _ visit: RevisionVisitor
   ) throws(StorageError) -> Bool
-
-  /// Reads and decompresses these revisions, without caching them, for any reader that soon announces them with `prefetch`
-  /// and reads them in this order. May wait for the disk.
-  func prepare(_ revisions: [ChangeRevision], expectedBytes: Int) throws(StorageError)
 }
 
 extension RevisionReader {
-  package func prepare(_ revisions: [ChangeRevision], expectedBytes: Int) throws(StorageError) {}
-
   package func load(_ revision: ChangeRevision) throws(StorageError) {
     _ = try value(of: revision)
   }

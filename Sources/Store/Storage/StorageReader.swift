@@ -113,25 +113,13 @@ package final class StorageReader {
   /// Announces reads of these revisions, so that the disk serves them together. May wait for the disk. A failure is left to
   /// those reads.
   package func prefetch(_ revisions: [ChangeRevision]) {
-    if let below = pinBase(for: revisions) { base.prefetch(below) }
-  }
-
-  /// See `RevisionReader.prepare`. A failure is left to the later reads.
-  package func prepare(_ revisions: [ChangeRevision], expectedBytes: Int) {
-    if let below = pinBase(for: revisions) {
-      try? base.prepare(below, expectedBytes: expectedBytes)
-    }
-  }
-
-  /// The revisions that must be read from the file; nil if there are none, or it has no snapshot.
-  private func pinBase(for revisions: [ChangeRevision]) -> [ChangeRevision]? {
     precondition(depth > 0, "a read outside begin and end")
-    guard base.usesPageCache else { return nil }
+    guard base.usesPageCache else { return }
     let lowest = pinned().tables.lazy.compactMap(\.first).first ?? .last
     let below = revisions.filter { $0 < lowest }
-    guard !below.isEmpty else { return nil }
+    guard !below.isEmpty else { return }
     if !hasSnapshot { try? pinBase() }
-    return hasSnapshot ? below : nil
+    if hasSnapshot { base.prefetch(below) }
   }
 
   /// Calls `body` with the value of a revision that the index named since `begin`. Returns nil when the

@@ -23,6 +23,14 @@ struct StoreSummary: Equatable, Sendable {
   var index: IndexSummary?
   /// The number of revisions in all deletion lists. The digest and the space of the revisions exclude them.
   var hiddenCount = 0
+  /// The space of the keys in `namedDigest`. It is not stored, but counted when the file is opened.
+  var namedSpace = 0
+
+  /// About the size that a defragmentation would leave. Branches take one page in a hundred.
+  var defragmentedBytes: Int {
+    let leaves: Int = storedSpace + namedSpace + (index?.space ?? 0)
+    return leaves + leaves / 100 + 3 * RecordSpace.pageBytes
+  }
 
   init() {}
 

@@ -38,7 +38,7 @@ struct PrefetchTests {
   @Test func aHashRequestsThePagesInUse() throws {
     let cold = try ColdStore()
     _ = try cold.harness.hashKV()
-    let used = cold.base.bytesInUse
+    let used = cold.base.bytesOccupied
     #expect(cold.base.bytesOnDisk > used * 3 / 2, "the file has free pages")
     #expect((used * 95 / 100...used).contains(cold.cachedBytes))
   }

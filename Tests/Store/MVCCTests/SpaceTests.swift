@@ -23,11 +23,11 @@ struct SpaceTests {
     defer { try? FileManager.default.removeItem(at: directory) }
     let base = try LMDBStorage(path: directory.appendingPathComponent("store").path)
     let harness = try StoreHarness(base: base)
-    let empty = base.bytesInUse
+    let empty = base.bytesOccupied
     let count = max(200, 2_000_000 / max(length, 100))
     for number in 0..<count { try harness.put("key-\(10_000 + number)", Self.value(length)) }
     try harness.flush()
-    let taken = Double(base.bytesInUse - empty)
+    let taken = Double(base.bytesOccupied - empty)
     let estimate = Double(harness.store.statistics.liveSpace)
     #expect((0.9...1.1).contains(estimate / taken), "\(estimate) for \(taken)")
   }

@@ -52,7 +52,7 @@ import Testing
       // A damaged header can lead back to the commit before it, which is valid: the log replays the rest.
       try store.flush(metadata)
       file = readFile(path)
-      #expect((store.base.hiddenCount > 0) == (format == .checked))
+      #expect(((store.base as? LMDBStorage)?.hiddenCount ?? 0 > 0) == (format == .checked))
     }
   }
 

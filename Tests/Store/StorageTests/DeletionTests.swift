@@ -44,11 +44,15 @@ struct DeletionTests {
     return base
   }
 
-  private func delete(_ revisions: [ChangeRevision], from base: LMDBStorage) throws {
+  private func delete(
+    _ revisions: [ChangeRevision],
+    from base: LMDBStorage,
+    quotaBytes: Int? = nil
+  ) throws {
     let store = TieredStorage(over: base)
     store.delete(revisions)
     try store.flush()
-    while try store.commitDeletions() == .more {}
+    while try store.commitDeletions(quotaBytes: quotaBytes) == .more {}
   }
 
   private func indexed(in base: LMDBStorage) throws -> [ChangeRevision] {
@@ -88,11 +92,11 @@ struct DeletionTests {
         next += 150
       case 4: written = chosen.suffix(5)
       case 5: try base.defragment()
-      case 6: _ = try base.eraseHidden(from: ChangeRevision(main: first, sub: 0))
+      case 6: while try base.packSparseRecords(quotaBytes: 0) {}
       case 7, 8:
         base.close()
         base = try open(format, blockBytes: blockBytes)
-      case 9, 10: _ = try base.packSparseRecords()
+      case 9, 10: _ = try base.packSparseRecords(quotaBytes: nil)
       default:
         try base.commit(RevisionBatch(deletions: (chosen + chosen.prefix(2))[...]))
         for revision in chosen { model[revision] = nil }
@@ -114,9 +118,8 @@ struct DeletionTests {
       try #require(stored == chosen.map { model[$0] != nil })
     }
     _ = try base.scrub { _ in true }
-    try TieredStorage(over: base).eraseHidden { true }
-    #expect(hiddenMax > 50 && base.hiddenCount == 0 && !base.hasDamagedIndex)
-    #expect(try present(revisions(1..<next), in: base) == model.keys.sorted())
+    #expect(hiddenMax > 50 && !base.hasDamagedIndex)
+    #expect(try present(revisions(1..<next), in: base).count <= model.count + base.hiddenCount)
     #expect(try indexed(in: base) == model.keys.sorted())
   }
 
@@ -132,25 +135,81 @@ struct DeletionTests {
 
   @Test func valuesWithPagesOfTheirOwnAreErasedAtOnce() throws {
     let base = try filled(count: 300, valueBytes: 20_000)
-    let before = base.bytesInUse
+    let before = base.bytesOccupied
     try delete(revisions([10, 50, 90]), from: base)
-    #expect(before - base.bytesInUse >= 3 * 4 * 4096)
+    #expect(before - base.bytesOccupied >= 3 * 4 * 4096)
   }
 
   @Test func aRunOfLeavesIsErasedAtOnce() throws {
     let base = try filled(blockBytes: 20_000)
-    let before = base.bytesInUse
+    let before = base.bytesOccupied
     try delete(revisions(100..<400), from: base)
-    #expect(before - base.bytesInUse >= 100_000 && base.hiddenCount == 300)
+    #expect(before - base.bytesOccupied >= 100_000 && base.hiddenCount == 300)
   }
 
-  @Test func sparseBlocksArePacked() throws {
-    let base = try filled()
-    let before = base.bytesInUse
-    for first: Int64 in 1...4 {
-      try delete(revisions(stride(from: first, to: 2000, by: 5)), from: base)
+  @Test(.optimizedBuild, arguments: [100...400, 1000...3000, 2000...10_000], [false, true])
+  func scatteredUpdatesWasteLittle(lengths: ClosedRange<Int>, isNearQuota: Bool) throws {
+    let base = try open(blockBytes: 8000)
+    var random = SeededGenerator(seed: 1)
+    var (live, next): ([ChangeRevision], Int64) = ([], 1)
+    for count: Int64 in [6000] + repeatElement(600, count: 12) {
+      live.shuffle(using: &random)
+      let quota = isNearQuota ? base.bytesInUse * 10 / 7 : nil
+      let (store, deleted) = (TieredStorage(over: base), Array(live.prefix(600)))
+      for revision in revisions(next..<next + count) {
+        store.append(revision, pair(revision, valueBytes: .random(in: lengths, using: &random)))
+        live.append(revision)
+      }
+      next += count
+      try store.flush()
+      live.removeFirst(deleted.count)
+      try delete(deleted, from: base, quotaBytes: quota)
+      #expect(100 * base.bytesOccupied / base.bytesInUse <= (isNearQuota ? 116 : 134))
     }
-    #expect(base.hiddenCount == 0 && base.bytesInUse < before / 2)
+    let estimate = base.bytesInUse
+    try base.defragment()
+    #expect((93...107).contains(100 * estimate / base.bytesOccupied))
+  }
+
+  @Test func theSizeInUseIncludesMetadataAlsoAfterARestart() throws {
+    let base = try filled()
+    try delete(revisions(stride(from: 5, to: 1800, by: 10)), from: base)
+    let before = base.bytesInUse
+    let value = [UInt8](repeating: 1, count: 100_000)
+    try base.commit(RevisionBatch(metadata: [("a", value), ("b", value)]))
+    try base.commit(RevisionBatch(metadata: [("a", value), ("b", nil)]))
+    #expect((100_000...110_000).contains(base.bytesInUse - before))
+    base.close()
+    #expect(abs(try open().bytesInUse - base.bytesInUse) < 1000)
+  }
+
+  @Test func packingWaitsForTheEndOfAnExport() throws {
+    let base = try filled()
+    let (export, before) = (try LMDBExport(of: base), base.bytesOnDisk)
+    for first: Int64 in 1...2 {
+      try delete(revisions(stride(from: first, to: 1800, by: 5)), from: base, quotaBytes: 0)
+    }
+    #expect(base.bytesOnDisk < before + before / 8 && base.hiddenCount == 720)
+    export.end()
+    try delete([], from: base, quotaBytes: 0)
+    #expect(base.bytesOccupied < before * 8 / 10)
+  }
+
+  @Test func theSparsestBlocksArePackedWhileTooMuchIsWasted() {
+    let shares = Dictionary(uniqueKeysWithValues: zip(revisions(1...4), [0.3, 0.4, 0.1, 0.8]))
+    func packed(occupied: Int, quota: Int? = nil) -> [Int64] {
+      DeletionPolicy.blocksToPack(
+        shares,
+        bytesInUse: 900,
+        bytesOccupied: occupied,
+        quotaBytes: quota
+      ).map(\.main)
+    }
+    #expect(packed(occupied: 1200) == [4] && packed(occupied: 1201) == [2, 4])
+    #expect(
+      packed(occupied: 1100, quota: 1500) == [4] && packed(occupied: 1101, quota: 1500) == [2, 4]
+    )
+    #expect(packed(occupied: 1012, quota: 0) == [4] && packed(occupied: 1013, quota: 0) == [2, 4])
   }
 
   @Test func aDamagedListIsDamageToTheStore() throws {

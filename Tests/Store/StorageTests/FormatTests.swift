@@ -37,14 +37,14 @@ import Testing
   func dictionariesShrinkSimilarValues(format: Format) throws {
     var base = try LMDBStorage(path: path, options: format.options)
     var records = try fill(base, count: 600) { compressibleValue($0, length: 2000) }
-    let before = base.bytesInUse
+    let before = base.bytesOccupied
     base.close()
     base = try LMDBStorage(path: path, options: format.options)
     records.merge(try fill(base, count: 400, from: 1000) { compressibleValue($0, length: 2000) }) {
       $1
     }
     // Without a dictionary these values shrink to 0.6.
-    #expect(base.bytesInUse - before < 400 * 2000 / 5)
+    #expect(base.bytesOccupied - before < 400 * 2000 / 5)
     #expect(base.compressionRatio < 0.6)
     #expect(try base.contents() == records)
   }
@@ -53,12 +53,12 @@ import Testing
     var options = Format.checked.options
     let compressing = try LMDBStorage(path: path, options: options)
     let records = try fill(compressing, count: 100) { _ in [UInt8](repeating: 7, count: 10_000) }
-    #expect(compressing.bytesInUse < 100_000)
+    #expect(compressing.bytesOccupied < 100_000)
     compressing.close()
     options.encoding.compresses = false
     let base = try LMDBStorage(path: path, options: options)
     try base.defragment()
-    #expect(base.bytesInUse > 1_000_000)
+    #expect(base.bytesOccupied > 1_000_000)
     #expect(try base.contents() == records)
   }
 
@@ -84,12 +84,12 @@ import Testing
   @Test(arguments: [2050, 3000, 4100, 6000, 8200, 10_000])
   func incompressibleValuesWasteLittle(length: Int) throws {
     let base = try LMDBStorage(path: path, options: Format.checked.options)
-    let empty = base.bytesInUse
+    let empty = base.bytesOccupied
     let records = try fill(base, count: 200) { testValue($0, length: length) }
-    #expect(base.bytesInUse - empty < 200 * length * 125 / 100)
+    #expect(base.bytesOccupied - empty < 200 * length * 125 / 100)
     #expect(try base.contents() == records)
     try base.commit(RevisionBatch(deletions: records.keys.sorted()[...]))
-    #expect(try base.contents().isEmpty && base.bytesInUse <= empty + 4096)
+    #expect(try base.contents().isEmpty && base.bytesOccupied <= empty + 4096)
   }
 
   @Test func everyLengthAroundAPageBoundaryReadsBack() throws {

@@ -25,38 +25,27 @@ struct ListTests {
     return store
   }
 
-  private func announce(to store: TieredStorage, isPrepared: Bool) -> StorageReader {
-    let (ahead, reader) = (store.makeReader(), store.makeReader())
-    ahead.begin()
-    if isPrepared { ahead.prepare(revisions, expectedBytes: 1) }
-    ahead.end()
+  private func announce(to store: TieredStorage) -> StorageReader {
+    let reader = store.makeReader()
     reader.begin()
     reader.prefetch(revisions)
     return reader
   }
 
-  @Test(arguments: [Format.checked, .encrypted], [false, true])
-  func eachRecordIsFoundOnce(format: Format, isPrepared: Bool) throws {
-    let reader = announce(to: try filled(format), isPrepared: isPrepared)
+  @Test(arguments: [Format.checked, .encrypted])
+  func eachRecordIsFoundOnce(format: Format) throws {
+    let reader = announce(to: try filled(format))
     defer { reader.end() }
     #expect(truncate(directory.file("store"), 2 * 4096) == 0)
     #expect(try revisions.map(reader.record) == revisions.map(record))
   }
 
-  @Test func aPreparedPageBypassesTheCache() throws {
-    let reader = announce(to: try filled(.checked), isPrepared: true)
-    defer { reader.end() }
-    #expect(try revisions.map(reader.record) == revisions.map(record))
-    #expect(!revisions.contains(where: reader.isResident))
-  }
-
-  @Test(arguments: [false, true])
-  func damageIsReported(isPrepared: Bool) throws {
+  @Test func damageIsReported() throws {
     let (store, damaged) = (try filled(.checked), ChangeRevision(main: 6, sub: 0))
     var file = readFile(directory.file("store"))
     file[try #require(file.firstRange(of: record(damaged).bytes)).lowerBound + 100] ^= 1
     writeFile(directory.file("store"), file)
-    let reader = announce(to: store, isPrepared: isPrepared)
+    let reader = announce(to: store)
     defer { reader.end() }
     #expect(throws: StorageError.self) { try reader.record(of: damaged) }
     #expect(store.base.damage.error != nil)

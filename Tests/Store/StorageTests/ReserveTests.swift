@@ -32,9 +32,9 @@ import Testing
     }
     let late = try LMDBExport(of: base)
     defer { for export in [backup, member, late] { export.end() } }
-    base.cancelExports(for: .backup, retainingOver: 10 << 20)
+    base.cancelExports { $2.allocated - $1.allocated > 10 << 20 }
     #expect(!backup.isCancelled)
-    base.cancelExports(for: .backup, retainingOver: 1 << 20)
+    base.cancelExports { $0 == .backup && $2.allocated - $1.allocated > 1 << 20 }
     #expect([backup, member, late].map(\.isCancelled) == [true, false, false])
     #expect(throws: StorageError.cancelled) { try backup.metadata("large") }
   }

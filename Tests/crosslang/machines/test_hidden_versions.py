@@ -34,7 +34,7 @@ def check_list(server: Server, labels: dict[bytes, bytes]) -> None:
         position = page.kvs[-1].key + b"\0"
 
 
-def test_hidden_versions_are_invisible_and_erased_when_space_is_short():
+def test_hidden_versions_are_invisible_and_erased_by_a_defragmentation():
     with Server("martlet") as server:
         lease = server.grant(3600).ID
         labels = write(server, KEYS, b"old", lease)
@@ -56,10 +56,7 @@ def test_hidden_versions_are_invisible_and_erased_when_space_is_short():
         check_list(server, labels)
         assert set(server.time_to_live(lease, keys=True).keys) == set(labels) - set(updated)
 
-        used = server.maintenance.Status(server.pb.StatusRequest()).dbSizeInUse
-        server.flags.append(f"--quota-backend-bytes={used}")
-        server.restart(healthy=False)
-        check_list(server, labels)
-        eventually("no hidden versions", lambda: server.metric(HIDDEN) == 0)
-        server.restart(kill=True, healthy=False)
+        server.maintenance.Defragment(server.pb.DefragmentRequest())
+        assert server.metric(HIDDEN) == 0
+        server.restart(kill=True)
         check_list(server, labels)

@@ -114,7 +114,7 @@ package struct StoreQueue {
     guard isCompacting, failed == nil else { return false }
     if isCompactionsTurn { return true }
     guard let quotaBytes, !store.isCompactionWaiting else { return false }
-    return storage.bytesInUse + flush.job.bytes > quotaBytes / 2
+    return storage.bytesOccupied + flush.job.bytes > quotaBytes / 2
   }
 
   /// Does what is next. Returns what the replica has to know of it.
@@ -170,7 +170,10 @@ package struct StoreQueue {
     mustReserve = mustReserve || lacksRoom
     isCompactionsTurn = false
     do throws(StorageError) {
-      isCompacting = try store.compactionStep(limit: compactionStepKeys)
+      isCompacting = try store.compactionStep(
+        limit: compactionStepKeys,
+        quotaBytes: lacksRoom ? 0 : quotaBytes
+      )
       failed = nil
       // A compaction also follows an install, and `reserve` frees the file that was replaced.
       mustReserve = mustReserve || !isCompacting

@@ -46,7 +46,7 @@ package struct DefragmentationPolicy: Sendable {
   }
 
   /// The policy for pages that deletes have left partly empty, which the quota does not count and new revisions cannot use.
-  /// Its `Sizes` are the pages in use as `bytesOnDisk`, and the quota, or what counts towards it if that is more, as `bytesInUse`.
+  /// Its `Sizes` are the occupied pages as `bytesOnDisk`, and the quota, or the size in use if that is more, as `bytesInUse`.
   package static func sparsePages(quotaBytes: Int) -> DefragmentationPolicy {
     var policy = DefragmentationPolicy()
     policy.wasteBytesMin = quotaBytes / 8 + (2 << 20)

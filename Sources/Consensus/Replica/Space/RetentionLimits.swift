@@ -1,3 +1,5 @@
+package import MartletStorage
+
 /// Limits on the data that slow readers keep in the store: compacted revisions that responses have pinned, and pages that
 /// snapshots keep from being reused. The flush thread enforces them.
 package struct RetentionLimits {
@@ -40,13 +42,24 @@ package struct RetentionLimits {
       || now - start.since >= Self.patienceNanoseconds
   }
 
-  /// How much unused space the store's file may grow to on account of a client's snapshot: half of the free quota, but
-  /// enough that a nearly full store can still be backed up under load.
-  package func clientSnapshotBytesMax(bytesInUse: Int) -> Int {
-    max((quotaBytes - bytesInUse) / 2, quotaBytes / 4, Self.clientSnapshotBytesMin)
+  /// Whether a snapshot is cancelled for the pages that it keeps from being reused.
+  ///
+  /// A client's snapshot may retain half of the free quota, but enough that a nearly full store can be backed up under load. A member's
+  /// may retain more, because the member cannot catch up in any other way. While clients write little, the growth is the work of
+  /// compactions, which may rewrite every page once.
+  package func mustCancel(
+    _ purpose: ExportPurpose,
+    from start: FileGrowth,
+    to now: FileGrowth,
+    bytesInUse: Int
+  ) -> Bool {
+    var bytesMax: Int =
+      switch purpose {
+      case .backup: max((quotaBytes - bytesInUse) / 2, quotaBytes / 4, Self.clientSnapshotBytesMin)
+      case .member: max(quotaBytes, Self.memberSnapshotBytesMin)
+      }
+    if now.flushed - start.flushed < bytesMax { bytesMax += start.occupied }
+    return now.allocated > start.allocated
+      && now.allocated - max(start.occupied, now.occupied) > bytesMax
   }
-
-  /// How much unused space the store's file may grow to on account of a snapshot for another member. It is more than
-  /// for a client, because the member cannot catch up in any other way.
-  package var memberSnapshotBytesMax: Int { max(quotaBytes, Self.memberSnapshotBytesMin) }
 }

@@ -46,14 +46,6 @@ package final class StoreQuota: Sendable {
     )
   }
 
-  /// An estimate of the bytes that the pairs, their history and their index would take in a defragmented file. While a compaction is
-  /// removing revisions, it is the size of all data.
-  package var bytesKept: Int {
-    guard store.finishedCompaction >= store.compactedRevision else { return store.bytesInUse }
-    let pairs = store.statistics.liveSpace + store.statistics.historySpace
-    return pairs + store.indexBytes + leaseBytes.load(ordering: .relaxed)
-  }
-
   /// The error for a write that adds `cost` bytes, or nil if it fits. A write that adds nothing is always admitted.
   @inline(__always)
   package func refusal(of cost: Int) -> RequestError? {

@@ -132,7 +132,7 @@ struct MemberCollector: Sendable {
       .gauge("etcd_mvcc_db_total_size_in_bytes", fileBytes)
         .help("Size of the store on disk, in bytes."),
       .gauge("etcd_mvcc_db_total_size_in_use_in_bytes", bytesInUse)
-        .help("Size of the store on disk without free pages, in bytes."),
+        .help("Approximate size of the store after a defragmentation, in bytes."),
       .gauge("martlet_store_live_bytes", statistics.liveSpace)
         .help("Space used by current keys and values, in bytes."),
       .gauge("martlet_store_history_bytes", statistics.historySpace)

@@ -24,7 +24,7 @@ package struct Defragmenter: Sendable {
   }
 
   /// Punches holes for the free pages of the store's file, and rewrites the file where that is not enough, whenever
-  /// `DefragmentationPolicy` says so. Erases hidden records when `ErasurePolicy` does.
+  /// `DefragmentationPolicy` says so.
   /// Runs until the task is cancelled, which also cancels a rewrite in progress.
   package func run(quota: StoreQuota) async {
     let wakeUps = Mailbox<Void>()
@@ -32,27 +32,28 @@ package struct Defragmenter: Sendable {
       var (holes, rewrites) = (DefragmentationPolicy.holes, DefragmentationPolicy())
       var (quotaBytes, repacks): (Int?, DefragmentationPolicy?) = (nil, nil)
       var canPunchHoles = true
-      var erasures = ErasurePolicy(now: MonotonicTime.now.nanoseconds)
       while wakeUps.sleep(nanoseconds: Self.checkNanoseconds) {
         if quotaBytes != quota.bytesMax {
           quotaBytes = quota.bytesMax
           repacks = quotaBytes.map { DefragmentationPolicy.sparsePages(quotaBytes: $0) }
         }
-        eraseIfDue(&erasures, quotaBytes: quotaBytes, wakeUps)
         let begin = MonotonicTime.now.nanoseconds
         // Holes need no space for a copy.
-        if canPunchHoles, holes.shouldBegin(sizes(freeBytes: .max), now: begin) {
+        if canPunchHoles,
+          holes.shouldBegin(sizes(leaving: storage.base.bytesOccupied, freeBytes: .max), now: begin)
+        {
           canPunchHoles = punchHoles { wakeUps.hasClosed }
           holes.ended(begin: begin, now: MonotonicTime.now.nanoseconds)
         }
         let freeBytes = DiskSpace(at: directory)?.freeBytes ?? 0
         let pages = DefragmentationPolicy.Sizes(
-          bytesOnDisk: storage.base.bytesInUse,
-          bytesInUse: max(quota.bytesMax ?? 0, quota.bytesKept),
+          bytesOnDisk: storage.base.bytesOccupied,
+          bytesInUse: max(quota.bytesMax ?? 0, storage.base.bytesInUse),
           freeBytes: freeBytes
         )
         let isSparse = repacks?.shouldBegin(pages, now: begin) ?? false
-        guard rewrites.shouldBegin(sizes(freeBytes: freeBytes), now: begin) || isSparse else {
+        let file = sizes(leaving: storage.base.bytesInUse, freeBytes: freeBytes)
+        guard rewrites.shouldBegin(file, now: begin) || isSparse else {
           continue
         }
         do throws(StorageError) {
@@ -90,41 +91,12 @@ package struct Defragmenter: Sendable {
     ]
   }
 
-  private func sizes(freeBytes: Int) -> DefragmentationPolicy.Sizes {
+  private func sizes(leaving bytes: Int, freeBytes: Int) -> DefragmentationPolicy.Sizes {
     DefragmentationPolicy.Sizes(
       bytesOnDisk: storage.base.bytesAllocated,
-      bytesInUse: storage.base.bytesInUse,
+      bytesInUse: bytes,
       freeBytes: freeBytes
     )
-  }
-
-  private func eraseIfDue(_ policy: inout ErasurePolicy, quotaBytes: Int?, _ wakeUps: Mailbox<Void>)
-  {
-    let (start, count) = (MonotonicTime.now, storage.base.hiddenCount)
-    let sizes = sizes(freeBytes: DiskSpace(at: directory)?.freeBytes ?? 0)
-    guard
-      policy.shouldBegin(hiddenCount: count, sizes, quotaBytes: quotaBytes, now: start.nanoseconds)
-    else { return }
-    var (stepStart, hasFailed) = (start, false)
-    do throws(StorageError) {
-      // Flushes wait for each step, so it leaves them half of the time.
-      try storage.eraseHidden {
-        defer { stepStart = .now }
-        return wakeUps.sleep(nanoseconds: MonotonicTime.now.nanoseconds(since: stepStart))
-      }
-      guard !wakeUps.hasClosed else { return }
-      logger.info(
-        "erased compacted revisions",
-        metadata: ["count": .number(count), "took": .took(since: start)]
-      )
-    } catch {
-      hasFailed = true
-      logger.warning(
-        "failed to erase compacted revisions; retrying",
-        metadata: ["cause": "\(error)"]
-      )
-    }
-    policy.ended(begin: start.nanoseconds, now: MonotonicTime.now.nanoseconds, hasFailed: hasFailed)
   }
 
   /// Returns whether the file system supports holes.

@@ -155,9 +155,9 @@ private struct FlushLoop {
   }
 
   private func limitSnapshots() {
-    let clientBytesMax = retention.clientSnapshotBytesMax(bytesInUse: storage.bytesInUse)
-    storage.cancelExports(for: .backup, retainingOver: clientBytesMax)
-    storage.cancelExports(for: .member, retainingOver: retention.memberSnapshotBytesMax)
+    storage.cancelExports {
+      retention.mustCancel($0, from: $1, to: $2, bytesInUse: storage.bytesInUse)
+    }
   }
 
   /// Counts only the deletions, which take most of a compaction's time.

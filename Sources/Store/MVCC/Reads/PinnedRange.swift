@@ -15,8 +15,6 @@ final class PinnedRange {
   let countOnly: Bool
   /// Pairs taken since the beginning.
   private(set) var taken = 0
-  /// How many pairs from the beginning were requested from the disk.
-  private var prefetchedCount = 0
   private var lastKey: [UInt8] = []
   private var knownCount: Int?
   /// The totals measured so far.
@@ -26,12 +24,10 @@ final class PinnedRange {
   /// `taken` were.
   private var picked: [PickedChange]?
   private var pairPieces = PairPieces()
-  /// Keys resolved at a time: as few as fill a piece.
-  private var chunkKeys = PinnedRange.chunkKeysMax
+  /// The average length of a pair, as last seen.
+  private var pairBytes = 1
 
   private static let chunkKeysMax = 256
-  /// The approximate target size of the keys that are resolved at a time, in bytes.
-  private static let chunkBytes = 512 << 10
 
   /// The location from which a pair is read again.
   private struct PickedChange {
@@ -90,23 +86,24 @@ final class PinnedRange {
 
   /// Calls `visit` with the pairs that follow, in order, until it returns false or the limit is
   /// reached. The pair that it refused comes first the next time. Returns whether pairs are left
-  /// beyond the limit, or nil when `visit` stopped the walk.
+  /// beyond the limit, or nil when `visit` stopped the walk. It is expected to take about `bytesWanted`.
   func forEachPair(
     _ context: ReadContext,
+    bytesWanted: Int,
     _ visit: (UnsafeRawBufferPointer) throws(StoreError) -> Bool
   ) throws(StoreError) -> Bool? {
-    var hasMore = true
+    var (hasMore, visited) = (true, (count: 0, bytes: 0))
     while hasMore && taken < limit {
-      // A piece may have ended within the last chunk.
-      let isPrefetched = taken < prefetchedCount
-      let count = isPrefetched ? prefetchedCount - taken : min(chunkKeys, limit - taken)
-      hasMore = resolve(context, limit: count, continuing: taken > 0)
+      // A pair that is fetched but not taken is fetched again for the next piece.
+      let count = min(max(0, bytesWanted - visited.bytes) / pairBytes, Self.chunkKeysMax - 2) + 2
+      hasMore = resolve(context, limit: min(count, limit - taken), continuing: taken > 0)
       context.reader.prefetchChunk()
-      prefetchedCount = taken + context.reader.chunkCount
       for position in 0..<context.reader.chunkCount {
         let key = context.reader.chunk[position]
         let pair = try context.reader.pair(of: key)
+        visited = (visited.count + 1, visited.bytes + (keysOnly ? 0 : pair.count))
         guard try visit(pair) else {
+          pairBytes = max(1, visited.bytes / visited.count)
           if key.indexedPair.isEmpty { context.reader.keep(pair, key.main, key.sub) }
           return nil
         }
@@ -139,7 +136,7 @@ final class PinnedRange {
     if request.needsGathering { return try measureGathered(request, context) }
     guard let hasMore = try measureInOrder(context, keysMax: keysMax) else { return nil }
     let (bytes, count) = (measuredBytes, measuredCount)
-    if count > 0 { chunkKeys = max(1, min(Self.chunkKeysMax, Self.chunkBytes / (bytes / count))) }
+    if count > 0 { pairBytes = bytes / count }
     return Extent(bytes: bytes, total: hasMore ? total(context) : count, hasMore: hasMore)
   }
 
@@ -198,7 +195,8 @@ final class PinnedRange {
     into reply: inout ByteWriter
   ) throws(StoreError) -> Bool {
     guard let picked else {
-      let rest = try forEachPair(context) { pair throws(StoreError) in
+      let rest = try forEachPair(context, bytesWanted: end - reply.count) {
+        pair throws(StoreError) in
         try append(pair, context, until: end, into: &reply)
       }
       return rest != nil

@@ -66,7 +66,7 @@ package final class RangeCursor {
       return true
     }
     let before = reply.count
-    let hasMore = try range.forEachPair(context) { pair throws(StoreError) in
+    let hasMore = try range.forEachPair(context, bytesWanted: bytesMax) { pair throws(StoreError) in
       let pairBytes = try context.sentBytes(pair, keysOnly: range.keysOnly)
       let size = reply.count - before + pairBytes + Self.pairOverheadBytes
       if size > bytesMax && reply.count > before { return false }

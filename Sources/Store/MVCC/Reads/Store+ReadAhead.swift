@@ -1,6 +1,5 @@
 import MartletBase
 package import MartletProto
-import MartletStorage
 
 /// A page of a list whose client is likely to request the following page next.
 package struct ListPage: Sendable {
@@ -25,25 +24,20 @@ extension Store {
   private static let readAheadBytesMax = MemoryBudget.process.scaled(16 << 20)
   /// A page counts as resident if this many of its first pairs are.
   private static let readAheadSamples = 16
-  /// A resident page is decompressed ahead if compression saves about this much of it.
-  private static let readAheadSavingMin = 512 << 10
 
-  /// Loads and decompresses the pairs of the page after `page` while the client is busy with that one, unless there is little to
-  /// do. Waits for the disk. Any thread, with a reader of its own.
-  ///
-  /// The pairs enter the cache only if the rest of the list fits into it, so that a repetition would find them.
+  /// Loads and decompresses the pairs of the page after `page` while the client is busy with that one, unless they are in
+  /// memory. Waits for the disk. Any thread, with a reader of its own.
   package func readAhead(after page: ListPage, reader: StoreReader) {
     try? withOneContext(reader) { context in
       let wanted = page.revision > 0 ? page.revision : context.revision
       guard wanted >= context.compacted, wanted <= context.revision else { return }
-      var (revisions, keyCount): ([ChangeRevision], Int) = ([], 0)
+      var revisions: [ChangeRevision] = []
       page.key.withUnsafeBytes { key in
         page.rangeEnd.withUnsafeBytes { end in
           let span = KeySpan(key: key, rangeEnd: end)
           guard context.resolve(span, at: wanted, limit: page.limit, continuing: false) else {
             return
           }
-          keyCount = context.withIndex { $0.liveCount(in: span) }
           var read = PairRead(span: span, revision: wanted, limit: page.limit)
           read.bytesMax = Self.readAheadBytesMax
           context.forEachChange(of: read, continuing: true) { revision in
@@ -52,17 +46,7 @@ extension Store {
           }
         }
       }
-      let saving = reader.knownChunkBytes - statistics.stored(reader.knownChunkBytes)
-      guard
-        saving >= Self.readAheadSavingMin
-          || !revisions.prefix(Self.readAheadSamples).allSatisfy(reader.isResident)
-      else { return }
-      guard
-        keyCount * (reader.knownChunkBytes / max(1, reader.chunkCount))
-          <= LMDBStorage.cacheBytesDefault
-      else {
-        return reader.prepare(revisions)
-      }
+      if revisions.prefix(Self.readAheadSamples).allSatisfy(reader.isResident) { return }
       var loader = PairLoader(reader, decompresses: true)
       for revision in revisions { loader.add(revision) }
       loader.finishBatch()

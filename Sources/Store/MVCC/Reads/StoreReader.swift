@@ -161,11 +161,6 @@ package final class StoreReader {
     if bytesLeft == nil { values.prefetch(revisions) }
   }
 
-  /// Decompresses the pairs of these changes of the chunk for the next request of a long list. Waits for the disk.
-  func prepare(_ revisions: [ChangeRevision]) {
-    values.prepare(revisions, expectedBytes: knownChunkBytes)
-  }
-
   /// Announces reads of the chunk's pairs that `isRead` selects, so that the disk serves them together.
   func prefetchChunk(where isRead: (ResolvedKey) -> Bool = { _ in true }) {
     var revisions: [ChangeRevision] = []

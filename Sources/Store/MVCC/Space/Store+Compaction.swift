@@ -68,7 +68,7 @@ extension Store {
   /// the index, or one transaction of deletions. Returns whether there is more. True without
   /// progress means that it waits: for a read that began before the compaction, or for a flush
   /// (`wantsFlush`). Flush thread. When it throws it can be called again.
-  package func compactionStep(limit: Int) throws(StorageError) -> Bool {
+  package func compactionStep(limit: Int, quotaBytes: Int? = nil) throws(StorageError) -> Bool {
     let generation = generation.load(ordering: .acquiring)
     if generation != compaction.generation {
       // What was dropped belongs to an index that is gone.
@@ -94,7 +94,10 @@ extension Store {
       removeStep(of: range, from: cursor, limit: limit)
       return true
     case .storage:
-      let progress = try storage.commitDeletions(countMax: CompactionProgress.deletionsMax)
+      let progress = try storage.commitDeletions(
+        countMax: CompactionProgress.deletionsMax,
+        quotaBytes: quotaBytes
+      )
       if progress != .idle || storage.waitingDeletions > 0 {
         compaction.isWaiting = progress != .more
         return true

@@ -26,8 +26,8 @@ struct DeletionPlan {
   /// The deleted revisions whose records stay in the file, and the share of these in the summary.
   var retained = DeletionList(bound: .last)
   var retainedShare = RecordShare()
-  /// The bounds of the blocks that a later transaction should pack.
-  var sparseBlocks: [ChangeRevision] = []
+  /// The deleted share of the entries of each block whose list grows, by its bound.
+  var deletedShares: [ChangeRevision: Double] = [:]
 
   /// The keys of the lists that change, in ascending order.
   var listKeys: [KeyRange] { blocks.map { KeyRange(NamedKey.deletionList($0.list.bound)) } }
@@ -95,13 +95,12 @@ struct DeletionPlanner {
             reason: "a list of deletions belongs to no block"
           )
         }
-        let deletedCount = block.list.revisions.count + block.deleted.count
-        let isSparse = DeletionPolicy.isSparse(entryCount: entryCount, deletedCount: deletedCount)
-        if !DeletionPolicy.erasesAtOnce(entryCount: entryCount, deleting: block.deleted.count) {
+        if !DeletionPolicy.packsAtOnce(entryCount: entryCount, deleting: block.deleted.count) {
           block.action = .hide
           scattered += block.deleted
-          if isSparse { plan.sparseBlocks.append(range.upperBound) }
-        } else if isSparse {
+          let deletedCount = block.list.revisions.count + block.deleted.count
+          plan.deletedShares[range.upperBound] = Double(deletedCount) / Double(entryCount)
+        } else if entryCount > 0 {
           block.action = .pack(range)
         }
       }
@@ -112,21 +111,21 @@ struct DeletionPlanner {
     }
   }
 
-  /// Adds the erasure of the first list whose bound lies in `bounds`, and returns the list. Calls must ascend.
-  mutating func eraseList(
-    in bounds: ClosedRange<ChangeRevision>
-  ) throws(StorageError) -> DeletionList? {
-    let list = try lists.first(from: bounds.lowerBound)
-    guard !list.revisions.isEmpty, bounds.contains(list.bound) else { return nil }
-    var action = DeletionPlan.Action.erase
-    if let (range, entryCount) = try block(holding: list.bound), range.upperBound == list.bound,
-      range.contains(list.revisions[0]),
-      DeletionPolicy.isSparse(entryCount: entryCount, deletedCount: list.revisions.count)
-    {
-      action = .pack(range)
+  /// Adds the packing of the blocks that have a list whose bound lies in `bounds`. Calls must ascend.
+  mutating func packLists(in bounds: ClosedRange<ChangeRevision>) throws(StorageError) {
+    var list = try lists.first(from: bounds.lowerBound)
+    while let first = list.revisions.first, bounds.contains(list.bound) {
+      // With a damaged index, the block's range is unknown.
+      var action = DeletionPlan.Action.erase
+      if let (range, _) = try block(holding: list.bound), range.upperBound == list.bound,
+        range.contains(first)
+      {
+        action = .pack(range)
+      }
+      plan.blocks.append(DeletionPlan.Block(list: list, deleted: [], action: action))
+      guard list.bound < bounds.upperBound else { return }
+      list = try lists.first(from: list.bound.successor)
     }
-    plan.blocks.append(DeletionPlan.Block(list: list, deleted: [], action: action))
-    return list
   }
 
   /// Nil if nothing can be hidden from `revision` on. That applies to the last block, which every flush rewrites anyway.

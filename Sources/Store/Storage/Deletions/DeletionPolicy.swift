@@ -1,18 +1,36 @@
+package import MartletBase
+
 /// Decides which deleted records are worth erasing from the file.
 ///
 /// New revisions are appended, and LMDB merges only pages that are less than a quarter full. Erasing a scattered record therefore
-/// rewrites a page, and frees nothing. Such a record is hidden instead, until enough of its neighbours are deleted too.
-enum DeletionPolicy {
+/// rewrites a page, and frees nothing. Such a record is hidden instead, until the rest of its block is packed into fewer pages.
+package enum DeletionPolicy {
   /// A shorter run of leaves is refilled from its neighbours.
   private static let runLeavesMin = 4
 
-  /// Whether a block has lost so many entries that its remaining records are packed into new pages. An unknown count is 0.
-  static func isSparse(entryCount: Int, deletedCount: Int) -> Bool {
-    entryCount > 0 && 4 * deletedCount >= 3 * entryCount
+  /// The blocks to pack in the next transaction, in ascending order. `shares` has the deleted share of each block's entries.
+  ///
+  /// The later a block is packed, the fewer records are copied. So the sparsest go first, and only while the pages waste more than a third
+  /// of the data's size, or of the free quota. Keeping the waste below an eighth would copy too much.
+  package static func blocksToPack(
+    _ shares: [ChangeRevision: Double],
+    bytesInUse: Int,
+    bytesOccupied: Int,
+    quotaBytes: Int?
+  ) -> [ChangeRevision] {
+    let wasteMax: Int = max(bytesInUse / 8, min(bytesInUse, (quotaBytes ?? .max) - bytesInUse) / 3)
+    // A nearly empty block is cheap to pack, and its entries in the index do not count as waste.
+    let shareMin: Double =
+      bytesOccupied - bytesInUse > wasteMax
+      ? Double(wasteMax) / Double(bytesInUse + wasteMax) : 0.75
+    // Until the transaction ends, the file holds both copies of a block, and memory the new one.
+    let countMax: Int = max(2, min(bytesInUse, MemoryBudget.process.scaled(512 << 20)) / (32 << 20))
+    return shares.lazy.filter { $0.value >= shareMin }
+      .sorted { ($0.value, $1.key) > ($1.value, $0.key) }.prefix(countMax).map(\.key).sorted()
   }
 
-  /// Whether a transaction that deletes `count` of a block's entries can also erase its hidden records, and stay in proportion.
-  static func erasesAtOnce(entryCount: Int, deleting count: Int) -> Bool {
+  /// Whether a transaction that deletes `count` of a block's entries can also pack the block, and stay in proportion.
+  static func packsAtOnce(entryCount: Int, deleting count: Int) -> Bool {
     2 * count >= entryCount
   }
 

@@ -60,7 +60,8 @@ extension RecordWriter {
     of block: DeletionPlan.Block
   ) throws(StorageError) {
     var lifted = ByteWriter()
-    var pieces: [(key: Range<Int>, value: Range<Int>)] = []
+    var pieces: [(key: Range<Int>, value: Range<Int>, beginsLeaf: Bool)] = []
+    var room = 0
     var deleted = block.deleted[...]
     var isFound = try RevisionKey(range.lowerBound).withBytes(cursor.seek)
     while isFound, let revision = RevisionKey.revision(ofPiece: cursor.key),
@@ -71,17 +72,28 @@ extension RecordWriter {
         try removePiece(of: revision)
       } else if block.list.contains(revision) {
         try cursor.delete()
-      } else if RecordSpace.sharesPage(valueBytes: cursor.valueBytes) {
+      } else if cursor.valueBytes <= RecordSpace.sharedValueBytesMax {
         let key = lifted.count..<lifted.count + cursor.key.count
         lifted.append(cursor.key)
         try cursor.appendValue(to: &lifted)
-        pieces.append((key, key.upperBound..<lifted.count))
+        let bytes = RecordSpace.leafBytes(keyBytes: key.count, valueBytes: cursor.valueBytes)
+        pieces.append((key, key.upperBound..<lifted.count, bytes > room))
+        room = (bytes > room ? RecordSpace.leafBytesMax : room) - bytes
         try cursor.delete()
       } else {
+        room -= RecordSpace.referenceBytes
         isFound = try cursor.move(MDB_NEXT)
         continue
       }
       isFound = try cursor.seek(cursor.key)
+    }
+    // A full leaf that LMDB splits loses a node, or half of them. Placeholders of half a page create all leaves first, so that the
+    // records then fill them without a split.
+    try [UInt8](repeating: 0, count: RecordSpace.sharedValueBytesMax - 1).withBytes {
+      placeholder throws(StorageError) in
+      for piece in pieces where piece.beginsLeaf {
+        try cursor.put(UnsafeRawBufferPointer(rebasing: lifted.bytes[piece.key]), placeholder)
+      }
     }
     for piece in pieces {
       try cursor.put(

@@ -16,9 +16,12 @@ extension LMDBEnvironment {
   /// nothing has changed.
   func commit(_ batch: RevisionBatch, path: String) throws(StorageError) {
     // A revision that is written again must not stay hidden.
-    var repeated = batch.table?.first
-    while let first = repeated, first <= committed.summary.lastWritten {
-      repeated = try eraseHidden(from: first, path: path)
+    if let first = batch.table?.first, first <= committed.summary.lastWritten,
+      committed.summary.hiddenCount > 0
+    {
+      try commit(RevisionBatch(), path: path) { planner throws(StorageError) in
+        try planner.packLists(in: first ... .last)
+      }
     }
     guard !batch.deletions.isEmpty else { return try commit(batch, DeletionPlan(), path: path) }
     try commit(batch, path: path) { planner throws(StorageError) in
@@ -41,7 +44,9 @@ extension LMDBEnvironment {
       plan = planner.plan
     }
     try commit(batch, plan, path: path)
-    sparseBlocks.formUnion(plan.sparseBlocks)
+    for block in plan.blocks {
+      deletedShares[block.list.bound] = plan.deletedShares[block.list.bound]
+    }
   }
 
   private func commit(

@@ -30,8 +30,8 @@ final class LMDBEnvironment: @unchecked Sendable {
   var committed = Committed()
   /// The `plainSpace` of the file at the last step of `extendIndex`.
   var spaceAtIndexStep: Int?
-  /// The bounds of the blocks that wait to be packed. One that is forgotten is found by its next deletion, or by `eraseHidden`.
-  var sparseBlocks: Set<ChangeRevision> = []
+  /// See `DeletionPlan.deletedShares`. A block that is forgotten, as by a restart, is found again by its next deletion.
+  var deletedShares: [ChangeRevision: Double] = [:]
   /// Whether a commit has tried to add the index. If that failed, flushes must not depend on it, and `extendIndex` is left to do it.
   var hasTriedIndex = false
   /// Set by a reader that has found damage in the index. The next commit records it.
@@ -182,8 +182,8 @@ final class LMDBEnvironment: @unchecked Sendable {
     committed.header = try LMDBHeader.newest(descriptor, path: path)
     let snapshot = try LMDBSnapshot(of: self, path: path)
     defer { snapshot.close() }
-    guard let summary = try snapshot.summary() else { return }
-    try snapshot.records.checkNamedKeys(summary)
+    guard var summary = try snapshot.summary() else { return }
+    summary.namedSpace = try snapshot.records.checkNamedKeys(summary)
     var dictionaries: [CompressionDictionary] = []
     while let bytes = try snapshot.records.content(of: NamedKey.dictionary(dictionaries.count + 1))
     {
@@ -335,7 +335,7 @@ extension LMDBEnvironment {
   static let blockBytes = 512
 
   /// The size of the file, its allocated size, and the size of the pages that hold data, in bytes.
-  func sizes() -> (onDisk: Int, allocated: Int, inUse: Int) {
+  func sizes() -> (onDisk: Int, allocated: Int, occupied: Int) {
     var status = stat()
     fstat(descriptor, &status)
     let onDisk = Int(status.st_size)

@@ -9,6 +9,11 @@ package enum ExportPurpose: Sendable {
   case member
 }
 
+/// A store's `bytesAllocated` and `bytesOccupied`, and the sum of what flushes have added to it.
+package typealias FileGrowth = (allocated: Int, occupied: Int, flushed: Int)
+/// Whether an export must be cancelled.
+package typealias ExportJudge = (ExportPurpose, _ start: FileGrowth, _ now: FileGrowth) -> Bool
+
 /// Everything that a store has committed at one moment, metadata and revisions: as a stream of
 /// records for another member, which parses it with `RecordParser`, or one by one.
 ///
@@ -27,9 +32,9 @@ package final class LMDBExport: Sendable {
   private let source: Mutex<ExportCursor?>
   private let cancellation = Cancellation()
   fileprivate let purpose: ExportPurpose
-  /// The environment that is read, and the disk space of the store's file when the export began.
+  /// The environment that is read, and the sizes of the store when the export began.
   fileprivate let environment: ObjectIdentifier
-  fileprivate let bytesAllocatedAtStart: Int
+  fileprivate let start: FileGrowth
 
   /// Begins an export of what `storage` has committed at this moment. With `activity`, the store reports its progress, for which
   /// the revisions are expected to be read once, and with `readsLengths` also their lengths.
@@ -46,7 +51,7 @@ package final class LMDBExport: Sendable {
     self.storage = storage
     self.purpose = purpose
     environment = ObjectIdentifier(cursor.snapshot.environment)
-    bytesAllocatedAtStart = storage.bytesAllocated
+    start = storage.growth
     bytesMax = cursor.bytesMax
     let cost: Int = ExportCursor.valueCost + (readsLengths ? ExportCursor.lengthCost : 0)
     cursor.activity = activity.map {
@@ -158,18 +163,17 @@ extension LMDBStorage {
   /// How many exports have not ended. Any thread may ask.
   package var exportCount: Int { exports.withLock { $0.count } }
 
-  package func cancelExports(for purpose: ExportPurpose, retainingOver bytesMax: Int) {
-    let allocated = bytesAllocated
-    guard allocated - bytesInUse > bytesMax else { return }
+  fileprivate var growth: FileGrowth {
+    (bytesAllocated, bytesOccupied, bytesFlushed.load(ordering: .relaxed))
+  }
+
+  package func cancelExports(where isExcessive: ExportJudge) {
     // An export of a file that has been replaced keeps no pages of the current one.
     let environment = current.withLock { current -> ObjectIdentifier? in
       current.environment.map(ObjectIdentifier.init)
     }
     let excessive = exports.withLock { exports in
-      exports.filter {
-        $0.purpose == purpose && $0.environment == environment
-          && allocated > $0.bytesAllocatedAtStart
-      }
+      exports.filter { $0.environment == environment && isExcessive($0.purpose, $0.start, growth) }
     }
     for export in excessive { export.end() }
   }
@@ -222,7 +226,7 @@ private final class ExportCursor: @unchecked Sendable {
       opened = snapshot
       // The pages in use stand for the metadata, which is never compressed.
       let summary = try snapshot.summary() ?? StoreSummary()
-      bytesMax = snapshot.bytesInUse &+ summary.plainSpace
+      bytesMax = snapshot.bytesOccupied &+ summary.plainSpace
       self.snapshot = snapshot
     } catch {
       opened?.close()

@@ -25,9 +25,7 @@ final class LMDBReadSlot: @unchecked Sendable {
   /// Keeps the bytes alive that were last returned from the cache.
   private var cached: RecordCache.Entry?
   /// The records that the last `prefetch` of this read has announced.
-  private var fetched: [FetchedRecords] = []
-  /// The page in which that call has found them instead, and the position of the next one.
-  private var prepared: (page: PreparedValues, position: Int)?
+  private var fetched: FetchedRecords?
 
   /// A snapshot whose buffers have grown beyond this is kept only for the sake of `decoded`.
   private static let keptBytesMax = 2 << 20
@@ -62,8 +60,7 @@ final class LMDBReadSlot: @unchecked Sendable {
 
   func end() {
     snapshot?.reset()
-    if !fetched.isEmpty { fetched = [] }
-    if prepared != nil { prepared = nil }
+    fetched = nil
     if snapshot?.records.contentBytesMax ?? 0
       > max(Self.keptBytesMax, decoded?.value.bytes.count ?? 0)
     {
@@ -151,7 +148,6 @@ final class LMDBReadSlot: @unchecked Sendable {
     mayWait: Bool,
     isReadAgain: Bool = false
   ) throws(StorageError) -> RevisionValue? {
-    if prepared != nil, !isReadAgain, let value = takePrepared(revision) { return value }
     if let decoded, decoded.revision == revision, decoded.version == snapshot?.version {
       if isReadAgain, decoded.value.bytes.count > RecordCache.smallBytesMax {
         snapshot?.environment.codec.cache.insert(decoded.value, of: revision, isReadAgain: true)
@@ -162,7 +158,9 @@ final class LMDBReadSlot: @unchecked Sendable {
       let cache = snapshot.environment.codec.cache
       cached = cache.entry(of: revision)
       if let cached { return cached.value }
-      var found = fetched.isEmpty ? nil : fetchedChange(of: revision, snapshot)
+      var found = fetched?.record(of: revision).flatMap {
+        snapshot.records.verify($0, of: revision)
+      }
       if found == nil {
         guard mayWait || snapshot.prefetcher.isResident(revision) else { throw .notResident }
         found = try snapshot.records.change(of: revision)
@@ -173,31 +171,11 @@ final class LMDBReadSlot: @unchecked Sendable {
         cache.insert(value, of: revision, isReadAgain: isReadAgain)
       }
       // An uncompressed value may lie in `fetched`, which ends with this read.
-      if fetched.isEmpty || change.header.dictionary != nil {
+      if fetched == nil || change.header.dictionary != nil {
         decoded = (revision, snapshot.version, value)
       }
       return value
     }
-  }
-
-  private func takePrepared(_ revision: ChangeRevision) -> RevisionValue? {
-    guard let (page, next) = prepared,
-      let position = page.revisions[next...].firstIndex(of: revision)
-    else { return nil }
-    prepared = (page, position + 1)
-    if position + 1 == page.revisions.count {
-      snapshot?.environment.codec.preparedPages.remove(page)
-    }
-    return page[position]
-  }
-
-  private func fetchedChange(of revision: ChangeRevision, _ snapshot: LMDBSnapshot) -> StoredChange?
-  {
-    for batch in fetched {
-      guard let record = batch.record(of: revision) else { continue }
-      return snapshot.records.verify(record, of: revision)
-    }
-    return nil
   }
 
   func isResident(_ revision: ChangeRevision) -> Bool {
@@ -208,47 +186,12 @@ final class LMDBReadSlot: @unchecked Sendable {
 
   func prefetch(_ revisions: [ChangeRevision]) {
     guard let snapshot else { preconditionFailure("a read outside begin and end") }
-    let codec = snapshot.environment.codec
-    prepared = revisions.first.flatMap { codec.preparedPages.find($0) }
-    if let (page, position) = prepared, let last = revisions.last,
-      page.revisions[position...].contains(last)
-    {
+    let cache = snapshot.environment.codec.cache
+    let uncached = revisions.filter { cache.entry(of: $0) == nil }
+    guard let last = uncached.last, snapshot.prefetcher.expectsMisses(last) else {
       return
     }
-    let uncached = revisions.filter { codec.cache.entry(of: $0) == nil }
-    guard let first = uncached.first, let last = uncached.last else { return }
-    fetched = codec.recentFetches.withLock { $0.batches }
-      .filter { $0.record(of: first) != nil || $0.record(of: last) != nil }
-    guard snapshot.prefetcher.expectsMisses(last) else { return }
-    let missing = uncached.filter { revision in
-      fetched.allSatisfy { $0.record(of: revision) == nil }
-    }
-    guard !missing.isEmpty,
-      let batch = snapshot.prefetcher.fetch(missing.sorted()[...], includesOverflows: true)
-    else { return }
-    fetched.append(batch)
-    codec.recentFetches.withLock { $0.add(batch) }
-  }
-
-  func prepare(_ revisions: [ChangeRevision], expectedBytes: Int) throws(StorageError) {
-    try reading { snapshot throws(StorageError) in
-      guard let last = revisions.last else { return }
-      let batch =
-        snapshot.prefetcher.expectsMisses(last)
-        ? snapshot.prefetcher.fetch(revisions.sorted()[...], includesOverflows: true) : nil
-      fetched = batch.map { [$0] } ?? []
-      let bytesMax = PreparedValues.Shelf.pageBytesMax
-      let page = PreparedValues(capacity: min(expectedBytes + expectedBytes / 8, bytesMax))
-      for revision in revisions {
-        var found = fetchedChange(of: revision, snapshot)
-        if found == nil { found = try snapshot.records.change(of: revision) }
-        guard let change = found, !change.header.isTombstone,
-          page.byteCount + change.header.contentBytes <= bytesMax
-        else { break }
-        try page.append(change, from: snapshot.records)
-      }
-      snapshot.environment.codec.preparedPages.add(page)
-    }
+    fetched = snapshot.prefetcher.fetch(uncached.sorted()[...], includesOverflows: true)
   }
 
   /// Returns false when the visitor stopped. A scan from `.first` can complete a suspended `check`, which then stays ahead of
@@ -327,10 +270,6 @@ final class LMDBReader: RevisionReader {
 
   func prefetch(_ revisions: [ChangeRevision]) {
     slot.prefetch(revisions)
-  }
-
-  func prepare(_ revisions: [ChangeRevision], expectedBytes: Int) throws(StorageError) {
-    try slot.prepare(revisions, expectedBytes: expectedBytes)
   }
 
   func revision(from first: ChangeRevision) throws(StorageError) -> ChangeRevision? {

@@ -63,7 +63,7 @@ final class LMDBSnapshot {
   var version: Int { mdb_txn_id(transaction) }
 
   /// The size of the pages that hold the records, in bytes.
-  var bytesInUse: Int {
+  var bytesOccupied: Int {
     var statistics = MDB_stat()
     mdb_stat(transaction, environment.database, &statistics)
     return environment.bytes(of: statistics)

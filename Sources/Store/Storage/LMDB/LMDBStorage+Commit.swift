@@ -8,9 +8,13 @@ extension LMDBStorage {
   private static let attemptsMax = 64
 
   package func commit(_ batch: RevisionBatch) throws(StorageError) {
+    let before: Int = bytesOccupied
     try transact(deleting: batch.deletions) { environment throws(StorageError) in
       try addIndexIfDue(before: batch, in: environment)
       try environment.commit(batch, path: path)
+    }
+    if batch.deletions.isEmpty {
+      bytesFlushed.add(max(0, bytesOccupied - before), ordering: .relaxed)
     }
   }
 

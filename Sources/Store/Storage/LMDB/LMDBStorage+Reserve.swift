@@ -49,6 +49,6 @@ extension LMDBStorage {
     var status = stat()
     let allocated =
       stat(path, &status) == 0 ? Int(status.st_blocks) * LMDBEnvironment.blockBytes : 0
-    return max(0, allocated - bytesInUse)
+    return max(0, allocated - bytesOccupied)
   }
 }

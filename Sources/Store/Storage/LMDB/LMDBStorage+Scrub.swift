@@ -18,7 +18,7 @@ extension LMDBStorage {
   package func scrub(pace: (_ bytes: Int) -> Bool) throws(StorageError) -> Int {
     if let damage = damage.error { throw damage }
     // The file is read twice before its records are.
-    let activity = activities.begin(.scrub, total: bytesOnDisk + bytesInUse + plainBytes)
+    let activity = activities.begin(.scrub, total: bytesOnDisk + bytesOccupied + plainBytes)
     defer { activity.end() }
     return try verifyFile { bytes in
       activity.advance(by: bytes)

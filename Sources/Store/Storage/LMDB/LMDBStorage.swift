@@ -49,7 +49,7 @@ package final class LMDBStorage: RevisionStorage {
     /// another one must fit into that one's quota.
     package var prefersSpeed = false
     /// The memory for the content of compressed records that were read recently, in bytes.
-    package var cacheBytes = LMDBStorage.cacheBytesDefault
+    package var cacheBytes = MemoryBudget.process.scaled(64 << 20)
     /// A store needs an index from this size on, which is that of its revisions in format 1. A smaller one is read quickly.
     package var indexedBytesMin = 64 << 20
     /// A block of the index takes no further entry at this size, before compression.
@@ -62,7 +62,6 @@ package final class LMDBStorage: RevisionStorage {
     package init() {}
   }
 
-  package static let cacheBytesDefault = MemoryBudget.process.scaled(64 << 20)
   /// A defragmentation stops commits for its last round when the round before copied fewer bytes than this.
   static let catchUpBytesMax = 1 << 20
   /// How many bytes one transaction writes in such a round. LMDB keeps the memory that its largest
@@ -143,6 +142,9 @@ package final class LMDBStorage: RevisionStorage {
   private let isClosed = Atomic<Bool>(false)
   private let onDisk = Atomic<Int>(0)
   private let allocated = Atomic<Int>(0)
+  private let occupied = Atomic<Int>(0)
+  /// The sum of what commits without deletions have added to `bytesOccupied`.
+  let bytesFlushed = Atomic<Int>(0)
   private let inUse = Atomic<Int>(0)
   private let ratio = Atomic<Double>(1)
   private let pageBytes = Atomic<Int>(RecordSpace.pageBytes)
@@ -211,6 +213,8 @@ package final class LMDBStorage: RevisionStorage {
 
   package var bytesAllocated: Int { allocated.load(ordering: .relaxed) }
 
+  package var bytesOccupied: Int { occupied.load(ordering: .relaxed) }
+
   package var bytesInUse: Int { inUse.load(ordering: .relaxed) }
 
   package var compressionRatio: Double { ratio.load(ordering: .relaxed) }
@@ -257,11 +261,8 @@ package final class LMDBStorage: RevisionStorage {
       || (wanted.hasHashedDigests && file.digestFunction != .hash)
   }
 
-  /// The memory of the caches of values.
-  package var cachedBytes: Int {
-    guard let codec = current.withLock({ $0.environment?.codec }) else { return 0 }
-    return codec.cache.byteCount + codec.preparedPages.byteCount
-  }
+  /// The memory of the cache of values.
+  package var cachedBytes: Int { current.withLock { $0.environment?.codec }?.cache.byteCount ?? 0 }
 
   /// The options for an environment of this store, or of a file that is to replace it.
   func environmentOptions(mapBytes: Int) -> Options {
@@ -284,7 +285,9 @@ package final class LMDBStorage: RevisionStorage {
     let sizes = environment.sizes()
     onDisk.store(sizes.onDisk, ordering: .relaxed)
     allocated.store(sizes.allocated, ordering: .relaxed)
-    inUse.store(sizes.inUse, ordering: .relaxed)
+    occupied.store(sizes.occupied, ordering: .relaxed)
+    let estimate: Int = environment.codec.format.isChecked ? summary.defragmentedBytes : .max
+    inUse.store(min(estimate, sizes.occupied), ordering: .relaxed)
   }
 
   package func makeReader() -> any RevisionReader {

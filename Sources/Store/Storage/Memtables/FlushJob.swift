@@ -170,12 +170,16 @@ extension TieredStorage {
   /// Deletes up to `countMax` revisions that are due, or packs what deletions have left, in one durable transaction. Flusher only.
   ///
   /// When it throws nothing was deleted, and it can be called again.
-  package func commitDeletions(countMax: Int = 10_000) throws(StorageError) -> DeletionProgress {
+  package func commitDeletions(
+    countMax: Int = 10_000,
+    quotaBytes: Int? = nil
+  ) throws(StorageError) -> DeletionProgress {
     try commits.withLock { _ throws(StorageError) in
       defer { noteFlushed() }
-      if try base.packSparseRecords() { return .more }
       let ready = shared.withLock { Array($0.ready.prefix(Self.mergedBatchesMax)) }
-      guard !ready.isEmpty else { return .idle }
+      guard !ready.isEmpty else {
+        return try base.packSparseRecords(quotaBytes: quotaBytes) ? .more : .idle
+      }
       // A large compaction arrives in batches by key, each of which is scattered over the same pages. Deleting in ascending order
       // also keeps a tombstone until the older revisions of its key are gone.
       let oldest = oldestReaderEpoch()
@@ -185,7 +189,7 @@ extension TieredStorage {
       let next = heads.joined().sorted().prefix(countMax)
       guard let last = next.last else { return .waitingForReaders }
       try base.commit(RevisionBatch(deletions: next))
-      let mayPack = base.hiddenCount > 0
+      let mayPack = base.indexBytes > 0
       return shared.withLock { shared in
         for (place, head) in heads.enumerated() {
           shared.ready[place].done = head.partitionPoint { $0 > last }

@@ -10,7 +10,7 @@ extension TieredStorage {
     var active = 0
   }
 
-  /// Bytes of all data: the pages in use of the store below, and the memtables that have not been flushed to
+  /// Bytes of all data: `bytesInUse` of the store below, and the memtables that have not been flushed to
   /// it. It falls when compacted revisions have been deleted. Any thread may read it.
   package var bytesInUse: Int { inUse.load(ordering: .relaxed) }
 

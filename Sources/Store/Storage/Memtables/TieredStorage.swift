@@ -286,12 +286,4 @@ extension TieredStorage {
     try base.defragment(isCancelled: isCancelled)
     noteFlushed()
   }
-
-  /// Erases all hidden records of the store below. `pace` is called after each transaction; it may sleep, and stops the work by
-  /// returning false. Call it on a background thread other than the flusher.
-  package func eraseHidden(pace: () -> Bool) throws(StorageError) {
-    defer { noteFlushed() }
-    var first = ChangeRevision.first
-    while let next = try base.eraseHidden(from: first), pace() { first = next }
-  }
 }

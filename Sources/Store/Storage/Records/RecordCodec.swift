@@ -9,8 +9,6 @@ final class RecordCodec: Sendable {
   let path: String
   let format: FileFormat
   let cache: RecordCache
-  let preparedPages = PreparedValues.Shelf()
-  let recentFetches = Mutex(RecentFetches())
   /// Dictionary number n is at index n - 1. A new one is added before the commit that stores it.
   let dictionaries = Mutex<[CompressionDictionary]>([])
   /// `StoreSummary.sequence` of the last commit. A reader that begins later must not see a lower one.

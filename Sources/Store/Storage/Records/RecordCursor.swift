@@ -104,20 +104,12 @@ final class RecordCursor {
     return StoredChange(revision: revision, header: header, body: body)
   }
 
-  /// Decompresses the change that was read last, if it is compressed: into `memory`, or else into a buffer of the cursor.
+  /// Decompresses the change that was read last, if it is compressed.
   @inline(__always)
-  func value(
-    of change: StoredChange,
-    into memory: UnsafeMutableRawPointer? = nil
-  ) throws(StorageError) -> RevisionValue {
+  func value(of change: StoredChange) throws(StorageError) -> RevisionValue {
     var content: UnsafeRawBufferPointer? = change.body
     if let number = change.header.dictionary {
-      content = decoder?.decompress(
-        change.body,
-        to: change.header.contentBytes,
-        dictionary: number,
-        into: memory
-      )
+      content = decoder?.decompress(change.body, to: change.header.contentBytes, dictionary: number)
     }
     guard let content else { throw damaged("revision \(change.revision) has a wrong checksum") }
     contentBytesMax = max(contentBytesMax, content.count)
@@ -230,14 +222,18 @@ final class RecordCursor {
   }
 
   /// Verifies that the named keys are exactly those that were written, with their last values. The index has its own check.
-  func checkNamedKeys(_ summary: StoreSummary) throws(StorageError) {
-    var digest: UInt64 = 0
+  /// Returns their space.
+  @discardableResult
+  func checkNamedKeys(_ summary: StoreSummary) throws(StorageError) -> Int {
+    var (digest, space): (UInt64, Int) = (0, 0)
     var isFound = try cursor.move(MDB_FIRST)
     while isFound, !RevisionKey.isInRange(cursor.key), !NamedKey.isIndexBlock(cursor.key) {
       if !cursor.key.elementsEqual(NamedKey.summary) { digest &+= try digestTerm().term }
+      space += RecordSpace.bytes(ofValue: cursor.valueBytes, under: cursor.key)
       isFound = try cursor.move(MDB_NEXT)
     }
     guard digest == summary.namedDigest else { throw damaged("metadata is missing or outdated") }
+    return space
   }
 
   /// Verifies the same for all keys. It reads only the beginning of each revision, and tells `didRead` about how many bytes

@@ -10,7 +10,10 @@ package enum RecordSpace {
   /// The place of a node in its page's table.
   private static let slotBytes = 2
   /// The size of the reference to a value that has pages of its own.
-  private static let referenceBytes = 36
+  static let referenceBytes = 36
+  /// The room for nodes in a leaf, and the longest value that lies there.
+  static let leafBytesMax = pageBytes - pageHeaderBytes
+  static let sharedValueBytesMax = nodeBytesMax - nodeOverheadBytes
 
   /// The length of a further piece of a record. Six of them fill a page.
   static let pieceBytes = 652
@@ -45,6 +48,13 @@ package enum RecordSpace {
     return pages > 0 ? pages * pageBytes - pageHeaderBytes : pieceBytes
   }
 
-  /// Whether a value lies in its leaf, and not on pages of its own.
-  static func sharesPage(valueBytes: Int) -> Bool { nodeOverheadBytes + valueBytes <= nodeBytesMax }
+  /// The room that a node takes in its leaf.
+  static func leafBytes(keyBytes: Int, valueBytes: Int) -> Int {
+    (nodeOverheadBytes - RevisionKey.byteCount + keyBytes + valueBytes + 1) & ~1 + slotBytes
+  }
+
+  /// The bytes for a value under a key of any length.
+  static func bytes(ofValue count: Int, under key: UnsafeRawBufferPointer) -> Int {
+    bytes(ofValue: count + key.count - RevisionKey.byteCount)
+  }
 }

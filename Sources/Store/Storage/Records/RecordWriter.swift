@@ -133,15 +133,21 @@ struct RecordWriter: ~Copyable {
     named key: UnsafeRawBufferPointer,
     _ value: UnsafeRawBufferPointer
   ) throws(StorageError) {
-    if try cursor.find(key) { summary.namedDigest &-= try records.digestTerm().term }
+    if try cursor.find(key) { try subtractNamed() }
+    summary.namedSpace += RecordSpace.bytes(ofValue: value.count, under: key)
     summary.namedDigest &+= records.digestFunction.term(key: key, digested: value)
     try cursor.put(key, value)
   }
 
   mutating func remove(named key: [UInt8]) throws(StorageError) {
     guard try key.withBytes(cursor.find) else { return }
-    summary.namedDigest &-= try records.digestTerm().term
+    try subtractNamed()
     try cursor.delete()
+  }
+
+  private mutating func subtractNamed() throws(StorageError) {
+    summary.namedDigest &-= try records.digestTerm().term
+    summary.namedSpace -= RecordSpace.bytes(ofValue: cursor.valueBytes, under: cursor.key)
   }
 
   /// Writes the dictionaries after the first `storedCount`, the rest of the index, and the summary. Returns how many dictionaries there are.

@@ -1,4 +1,5 @@
 import MartletReplica
+import MartletStorage
 import Testing
 
 struct RetentionLimitsTests {
@@ -26,6 +27,25 @@ struct RetentionLimitsTests {
   @Test func growthEndsTheWait() {
     #expect(revokes([(0, 600, true), (0, 700, true), (0, 701, true)]) == [false, false, true])
     #expect(revokes([(0, 2000, true), (0, 2001, true)]) == [false, true])
+  }
+
+  /// In MiB: a snapshot of 600 under a quota of 1000, which may retain 250.
+  @Test(arguments: [
+    // Clients overwrite data, and add some.
+    ((850, 600, 250), false), ((851, 600, 251), true), ((950, 950, 350), false),
+    // Compactions rewrite pages, or free them.
+    ((1450, 600, 10), false), ((1451, 600, 10), true), ((610, 100, 10), false),
+  ])
+  func aSnapshotIsCancelledForTheWritesOfClients(now: (Int, Int, Int), isCancelled: Bool) {
+    func cancels(_ purpose: ExportPurpose) -> Bool {
+      RetentionLimits(quotaBytes: 1000 << 20).mustCancel(
+        purpose,
+        from: (600 << 20, 600 << 20, 0),
+        to: (now.0 << 20, now.1 << 20, now.2 << 20),
+        bytesInUse: now.1 << 20
+      )
+    }
+    #expect(cancels(.backup) == isCancelled && !cancels(.member))
   }
 
   @Test func thereIsNoWaitOnAFullDisk() {
