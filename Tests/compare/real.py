@@ -27,7 +27,9 @@ from conditions import (
     report,
     runner,
     sizing_cases,
+    space_cases,
     store_cases,
+    thread_cases,
 )
 from conditions.case import Case, Setup
 from conditions.deployment import Server, Size
@@ -35,7 +37,7 @@ from conditions.errors import Unavailable
 from conditions.tools import Tools
 
 CASES = [case for module in (cluster_cases, member_cases, store_cases, gke_cases, eks_cases, eks_operations,
-                             sizing_cases)
+                             sizing_cases, space_cases, thread_cases)
          for case in module.CASES]
 HEADLINE = ["put", "get", "kubernetes", "kubernetes-sync-*", "kubernetes-rtt-*",
             "larger-than-memory"]

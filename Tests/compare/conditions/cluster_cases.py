@@ -38,9 +38,20 @@ def kubernetes(servers: Deployment) -> Figures:
     return servers.drive("kubernetes", clients=128)
 
 
-def steady_updates(servers: Deployment) -> Figures:
+def steady_updates(servers: Deployment, watches: int = 1) -> Figures:
     # Ten seconds include one of Martlet's periodic flushes.
-    return servers.drive("kubernetes", seconds=10, clients=16, rate=300, updates_only=True)
+    seconds = 10 if servers.size.is_smoke else 10 / min(1, servers.size.time)
+    return servers.drive("kubernetes", seconds=seconds, clients=16, rate=300, updates_only=True, watches=watches)
+
+
+def everyday(name: str, text: bool) -> Case:
+    def prepare(servers: Deployment) -> None:
+        servers.data_set = {"keys": servers.size.count(10_000, least=256), "value_bytes": 2000,
+                            "spread_bytes": 8000, "text": text}
+        servers.drive("fill", clients=8)
+
+    return Case(name, f"300 updates/s of 2 to 10 kB of {'text' if text else 'random bytes'}, watched at every member",
+                Setup(prepare, 4), lambda servers: steady_updates(servers, watches=3), REQUEST_ROWS, seconds=12)
 
 
 def large_puts(name: str, value_bytes: int) -> Case:
@@ -120,6 +131,8 @@ CASES = [
          REQUEST_ROWS, seconds=2),
     Case("kubernetes-rtt-40ms", MIX, objects(2, round_trip_ms=40), kubernetes, REQUEST_ROWS,
          seconds=6),
+    everyday("everyday", text=True),
+    everyday("everyday-random", text=False),
     large_puts("100 kB", 100_000),
     large_puts("1 MB", 1_000_000),
     beside_large_puts("small-puts", "at 250 per second", total=1000, rate=250),

@@ -154,6 +154,15 @@ def catch_up(servers: Deployment) -> Figures:
     return servers.drive("catch-up", total=2 * servers.key_count)
 
 
+def large_gets(name: str, value_bytes: int) -> Case:
+    def prepare(servers: Deployment) -> None:
+        servers.data_set = {"keys": servers.size.count(200_000_000 // value_bytes, least=4), "value_bytes": value_bytes}
+        servers.drive("fill", clients=8, batch=1)
+
+    return Case(f"get-{name.replace(' ', '').lower()}", f"linearizable gets of {name} of random bytes, 16 clients",
+                Setup(prepare, 3, members=1), lambda servers: servers.drive("get", clients=16), REQUEST_ROWS)
+
+
 def prepare_logins(servers: Deployment) -> None:
     servers.drive("fill")
     servers.drive("enable-auth")
@@ -187,6 +196,8 @@ CASES = [
          Setup(prepare_cold_list, 7, members=1), cold_list,
          {"elapsed_ms": "list, ms", "server_cpu_us": "server's CPU per list, µs",
           "store_mb": "size of the store, MB"} | DISK_ROWS),
+    large_gets("100 kB", 100_000),
+    large_gets("1 MB", 1_000_000),
     Case("watch-catch-up", "a watch with prev_kv that is 20,000 updates behind",
          Setup(prepare_history, 6, members=1), catch_up, rate_rows("event"), seconds=3),
     Case("logins", "logins with a password, 16 clients", Setup(prepare_logins, 2, members=1),

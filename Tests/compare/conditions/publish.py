@@ -12,6 +12,7 @@ import time
 import harness
 from compare import number
 
+from conditions import thread_cases
 from conditions.report import Result
 
 GUIDES = harness.ROOT / "Sources/Guides"
@@ -23,33 +24,62 @@ class Row:
     case: str
     figure: str
     label: str
+    depends_on: str
 
     def medians(self, results: dict[str, Result]) -> list[float]:
         return [statistics.median(results[self.case].values(server, self.figure)) for server in SERVERS]
 
+    def ratio(self, results: dict[str, Result]) -> float:
+        """Above 1 if Martlet is better."""
+        ours, theirs = self.medians(results)
+        return ours / theirs if self.figure == "rate" else theirs / ours
+
 
 RATES = [
-    Row("put", "rate", "puts of 256 bytes"),
-    Row("get", "rate", "linearizable gets"),
-    Row("kubernetes", "rate", "Kubernetes' mix"),
-    Row("kubernetes-rtt-40ms", "rate", "the mix, round trips of 40 ms"),
-    Row("put-1mb", "rate", "puts of 1 MB"),
+    Row("put", "rate", "puts of 256 bytes", "enough clients to form batches"),
+    Row("get", "rate", "linearizable gets", "batches; the clients' share of the cores"),
+    Row("kubernetes", "rate", "Kubernetes' mix", "batches; the size of the objects"),
+    Row("kubernetes-rtt-40ms", "rate", "the mix, round trips of 40 ms", "round trips per request"),
+    Row("put-1mb", "rate", "puts of 1 MB", "the disk's bandwidth"),
+    Row("text-1mb", "rate", "gets of 1 MB of text", "decompression, which etcd does not need"),
 ]
 # By the heading of their first column.
 TABLES = {
     "requests per second": RATES,
     "milliseconds": [
-        Row("put-one-client", "request_p50_ms", "one client's put"),
-        Row("kubernetes", "request_p99_ms", "p99 of Kubernetes' mix at full load"),
-        Row("failover", "write_max_ms", "longest pause in writes when the leader's process is killed"),
-        Row("pages", "request_p50_ms", "one member: ten pages of a million keys, during writes"),
-        Row("cold-list", "elapsed_ms", "one member: first list of 10,000 objects, cold cache"),
+        Row("put-one-client", "request_p50_ms", "one client's put", "syncs; it nears 1 on a slow disk"),
+        Row("kubernetes", "request_p99_ms", "p99 of Kubernetes' mix at full load", "the throughput"),
+        Row("failover", "write_max_ms", "longest pause in writes when the leader's process is killed",
+            "the leader's machine staying reachable"),
     ],
-    "resources": [
-        Row("put", "server_cpu_us", "CPU per put, µs"),
-        Row("kubernetes", "server_cpu_us", "CPU per request of Kubernetes' mix, µs"),
-        Row("pages", "memory_mb", "one member: memory with a million keys, without mapped files, MB"),
-        Row("cold-list", "store_mb", "one member: database file with 100,000 Kubernetes objects, MB"),
+    "one member, milliseconds": [
+        Row("pages", "request_p50_ms", "ten pages of a million keys, during writes",
+            "the number of keys, which etcd counts for each page"),
+        Row("cold-start", "elapsed_ms", "cold start with 4 GB of text", "the size of the values, which only etcd reads"),
+        Row("cold-start", "first_list_ms", "the first list after it, of 10,500 objects",
+            "the disk; etcd's start has filled the page cache"),
+        Row("cold-list", "elapsed_ms", "list of 10,000 objects, both files evicted from the page cache",
+            "compression, and the disk's latency"),
+        Row("pods-list", "elapsed_ms", "list of 15,000 of 150,000 pods", "decompression; the client's speed"),
+        Row("random-pods-list", "elapsed_ms", "the same with random values", "TLS; the client's speed"),
+        Row("pods-snapshot", "elapsed_ms", "snapshot of the pods", "decompression; the client's disk"),
+        Row("pods-defragment", "elapsed_ms", "their defragmentation", "idle cores for compression"),
+    ],
+    "CPU per request, µs": [
+        Row("put", "server_cpu_us", "put of 256 bytes at full load", "batches"),
+        Row("kubernetes", "server_cpu_us", "Kubernetes' mix at full load", "batches"),
+        Row("everyday", "server_cpu_us", "300 updates a second of 2 to 10 kB of text, watched at every member",
+            "the cost of waking a thread, because nothing is batched"),
+        Row("everyday-random", "server_cpu_us", "the same with random values", "the same, without compression"),
+        Row("put-100kb", "server_cpu_us", "put of 100 kB", "copies, and the kernel's writes"),
+        Row("get-100kb", "server_cpu_us", "one member: get of 100 kB", "copies, TLS and TCP"),
+        Row("get-1mb", "server_cpu_us", "one member: get of 1 MB", "copies, TLS and TCP"),
+    ],
+    "one member, MB": [
+        Row("pages", "memory_mb", "memory with a million keys, without mapped files", "the length of the keys"),
+        Row("cold-list", "store_mb", "file with 100,000 Kubernetes objects", "how well the values compress"),
+        Row("scattered-size", "file_mb", "file after scattered updates of random values",
+            "the free quota: less makes the file smaller"),
     ],
 }
 COMPARED_CASES = {row.case for rows in TABLES.values() for row in rows}
@@ -57,20 +87,21 @@ SIZING_COLUMNS = {"nodes-100": "100 nodes", "nodes-5000": "5,000 nodes"}
 SIZING_ROWS = {"cores": "CPU, cores", "memory_mb": "memory without the page cache, MB",
                "store_mb": "store, MB", "writes": "writes to the disk per second",
                "written_mb": "written to the disk, MB/s", "sent_mbit": "sent, Mbit/s"}
-CASES = COMPARED_CASES | SIZING_COLUMNS.keys()
+THREAD_COLUMNS = {case.name: case.title for case in thread_cases.CASES}
+CASES = COMPARED_CASES | SIZING_COLUMNS.keys() | THREAD_COLUMNS.keys()
 
 
 def table(heading: str, results: dict[str, Result]) -> str:
-    lines = [f"| {heading} | {' | '.join(SERVERS)} | ratio |", "|---|---|---|---|"]
+    lines = [f"| {heading} | {' | '.join(SERVERS)} | ratio | it depends on |", "|---|---|---|---|---|"]
     for row in TABLES[heading]:
         ours, theirs = row.medians(results)
-        lines.append(f"| {row.label} | {number(ours)} | {number(theirs)} | {ours / theirs:#.2g} |")
+        lines.append(f"| {row.label} | {number(ours)} | {number(theirs)} | {row.ratio(results):.1f} | {row.depends_on} |")
     return "\n".join(lines) + "\n"
 
 
 def chart(results: dict[str, Result]) -> str:
     """An SVG image with one bar for each rate, as a multiple of etcd's."""
-    ratios = [ours / theirs for ours, theirs in (row.medians(results) for row in RATES)]
+    ratios = [row.ratio(results) for row in RATES]
     left, top, step, unit = 230, 44, 28, 370 / max(1, *ratios)
     bottom = top + step * len(RATES)
     parts = ['<rect width="100%" height="100%" fill="white"/>',
@@ -87,10 +118,11 @@ def chart(results: dict[str, Result]) -> str:
                       *parts, "</svg>\n"])
 
 
-def sizing_table(results: dict[str, Result]) -> str:
-    lines = [["busiest member", *SIZING_COLUMNS.values()], ["---"] * (1 + len(SIZING_COLUMNS))]
-    for figure, label in SIZING_ROWS.items():
-        lines.append([label, *(number(results[case].values(SERVERS[0], figure)[0]) for case in SIZING_COLUMNS)])
+def sizing_table(heading: str, columns: dict[str, str], rows: dict[str, str], results: dict[str, Result]) -> str:
+    lines = [[heading, *columns.values()], ["---"] * (1 + len(columns))]
+    for figure, label in rows.items():
+        cells = (results[case].values(SERVERS[0], figure) for case in columns)
+        lines.append([label, *(number(statistics.median(values)) if values else "" for values in cells)])
     return "".join(f"| {' | '.join(line)} |\n" for line in lines)
 
 
@@ -117,6 +149,7 @@ def write(results: dict[str, Result], method_line: str) -> set[str]:
     if missing.isdisjoint(COMPARED_CASES):
         rewrite(GUIDES / "performance.md", [table(heading, results) for heading in TABLES], method_line)
         (GUIDES / "performance.svg").write_text(chart(results))
-    if missing.isdisjoint(SIZING_COLUMNS):
-        rewrite(GUIDES / "sizing.md", [sizing_table(results)], method_line)
+    if missing.isdisjoint(SIZING_COLUMNS | THREAD_COLUMNS):
+        rewrite(GUIDES / "sizing.md", [sizing_table("busiest member", SIZING_COLUMNS, SIZING_ROWS, results),
+                                       sizing_table("thread", THREAD_COLUMNS, thread_cases.ROWS, results)], method_line)
     return missing

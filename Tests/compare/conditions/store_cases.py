@@ -1,5 +1,6 @@
 """Lists and maintenance of one member whose keys are updated at random."""
 
+import dataclasses
 import pathlib
 import resource
 import subprocess
@@ -21,9 +22,9 @@ SCATTERED_CYCLES = 25
 SCATTERED_SNAPSHOT_COUNT = 200
 
 
-def prepare_pods(servers: Deployment) -> None:
+def prepare_pods(servers: Deployment, text: bool = True) -> None:
     servers.data_set = {"keys": servers.size.count(150_000, least=100), "value_bytes": 10_000,
-                        "spread_bytes": 10_000, "text": True, "suffix": True, "batch": 50}
+                        "spread_bytes": 10_000, "text": text, "suffix": True, "batch": 50}
     servers.drive("fill", clients=8)
     finish_index(servers)
     churn.run(servers, servers.key_count // 10, AGING_CYCLES, is_measured=False)
@@ -116,3 +117,6 @@ CASES = [
          Setup(prepare_scattered, 10, members=1, is_without_etcd=True, snapshot_count=SCATTERED_SNAPSHOT_COUNT),
          compact_scattered, churn.ROWS, seconds=25, summarize=churn.summarize),
 ]
+RANDOM_PODS = Setup(lambda servers: prepare_pods(servers, text=False), 40, members=1)
+CASES += [dataclasses.replace(case, name=f"random-{case.name}", title=f"{case.title}; random values", setup=RANDOM_PODS)
+          for case in CASES if case.setup is PODS]

@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	cycles  = flag.Int("cycles", 1, "churn: number of compactions")
+	cycles  = flag.Int("cycles", 1, "churn, overwrite: number of compactions")
 	padding = flag.Int("padding", 0, "churn: number of log entries after which the member flushes its store")
 )
 
@@ -51,4 +51,13 @@ func churn(c *cluster, d *dataSet) {
 		figures["in_use_mb"] = after["etcd_mvcc_db_total_size_in_use_in_bytes"] / 1e6
 	}
 	member.costs().addGrowth("cycle_", start)
+}
+
+// overwrite does the same without pauses or measurements.
+func overwrite(c *cluster, d *dataSet) {
+	random := rand.New(rand.NewSource(c.revision()))
+	for cycle := 0; cycle < *cycles; cycle++ {
+		write(c, d, random.Perm(*keyCount)[:*total])
+		compact(c, d)
+	}
 }

@@ -12,6 +12,7 @@ import (
 
 var (
 	updatesOnly = flag.Bool("updates-only", false, "kubernetes: no gets, lists or compactions")
+	watchCount  = flag.Int("watches", 1, "kubernetes: watches of each resource, on consecutive connections")
 	uncached    = flag.Bool("uncached", false, "kubernetes: get each object before its first update")
 	retention   = flag.Duration("retention", 0, "kubernetes: at this interval, compact the history that is older than it")
 )
@@ -39,14 +40,14 @@ type apiServer struct {
 // kubernetes sends the requests of an API server. The measurement ends with the last watch event.
 func kubernetes(c *cluster, d *dataSet) {
 	require(*keyCount >= *clients, "each client needs a key")
-	a := &apiServer{c, d, make([]object, *keyCount), make([]watcher, *kinds), generators()}
+	a := &apiServer{c, d, make([]object, *keyCount), make([]watcher, *kinds**watchCount), generators()}
 	if !*uncached {
 		d.forEach(c.leader, 0, *keyCount, *keyCount, a.remember, clientv3.WithKeysOnly())
 	}
 	revision := c.revision()
-	for resource := range a.watchers {
-		a.watchers[resource].revision.Store(revision)
-		go a.watch(resource, revision)
+	for number := range a.watchers {
+		a.watchers[number].revision.Store(revision)
+		go a.watch(number, revision)
 	}
 	warmUp(a.send)
 	a.awaitEvents()
@@ -99,12 +100,14 @@ func (a *apiServer) update(connection *clientv3.Client, index int) {
 	check(err)
 	require(answer.Succeeded, "the comparison of %s failed", key)
 	a.objects[index] = object{answer.Header.Revision, old.version + 1}
-	a.watchers[index/a.data.keysPerResource()].updates.Add(1)
+	for i := 0; i < *watchCount; i++ {
+		a.watchers[index/a.data.keysPerResource()**watchCount+i].updates.Add(1)
+	}
 }
 
-func (a *apiServer) watch(resource int, after int64) {
-	w := &a.watchers[resource]
-	for response := range a.client(resource).Watch(ctx, a.data.resourcePrefix(resource),
+func (a *apiServer) watch(number int, after int64) {
+	w, resource := &a.watchers[number], number / *watchCount
+	for response := range a.client(number).Watch(ctx, a.data.resourcePrefix(resource),
 		clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithRev(after+1)) {
 		check(response.Err())
 		for _, event := range response.Events {
@@ -121,7 +124,7 @@ func (a *apiServer) awaitEvents() {
 	for i := range a.watchers {
 		w := &a.watchers[i]
 		await("watch events", func() bool { return w.events.Load() >= w.updates.Load() })
-		require(w.events.Load() == w.updates.Load(), "more events than updates of %s", resources[i])
+		require(w.events.Load() == w.updates.Load(), "more events than updates of %s", resources[i / *watchCount])
 	}
 }
 

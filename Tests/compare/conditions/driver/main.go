@@ -62,6 +62,7 @@ var workloads = map[string]func(*cluster, *dataSet){
 	"delete-prefix": deletePrefix,
 	"compact":       compact,
 	"churn":         churn,
+	"overwrite":     overwrite,
 	"small-puts":    smallPuts,
 	"snapshot":      snapshot,
 	"expire":        expire,
