@@ -7,6 +7,7 @@ import contextlib
 import os
 import queue
 import threading
+import urllib.error
 import urllib.request
 
 import grpc
@@ -236,4 +237,16 @@ def test_a_leader_replicates_while_it_syncs(api, library):  # noqa: F811
                 # A linearizable read needs a round of heartbeats.
                 read = kv.Range(api.pb.RangeRequest(key=b"k"), timeout=SECONDS)
             assert (read.kvs[0].value, read.header.raft_term) == (b"%d" % number, term)
+        disk.hanging.get(timeout=SECONDS)[1].close()
+
+
+def test_the_health_check_of_a_follower_that_cannot_apply_fails(api, library):  # noqa: F811
+    cluster = Cluster("martlet")
+    leader, member, _ = cluster.members
+    with HungDisk(member, library) as disk, cluster:
+        lead(api, cluster, leader)
+        disk.wanted = lambda site: site.call == "fdatasync" and site.file.endswith(".log")
+        put(api, leader, b"k")
+        with pytest.raises(urllib.error.HTTPError, match="503"):
+            urllib.request.urlopen(f"http://{member.endpoint}/health", timeout=SECONDS)
         disk.hanging.get(timeout=SECONDS)[1].close()

@@ -59,10 +59,7 @@ final class PodMember: Sendable {
 
   func isReady(within timeout: Duration = readTimeout) async -> Bool {
     guard let local = serving?.local else { return false }
-    let read = Task { await local.linearizableReadFailure() == nil }
-    let timer = Task { if await Task.pause(for: timeout) { read.cancel() } }
-    defer { timer.cancel() }
-    return await read.value
+    return await local.linearizableReadFailure(within: timeout) == nil
   }
 
   /// The member, if it serves and leads, and has applied all that a quorum had acknowledged before the call.

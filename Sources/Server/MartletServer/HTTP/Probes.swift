@@ -117,7 +117,10 @@ enum Check: String {
     case .serializableRead:
       return member.isStopping ? RequestError.serverStopped.description : nil
     case .linearizableRead:
-      if let failure = await member.linearizableReadFailure() { return failure.description }
+      let timeout = Duration.nanoseconds(Int64(clamping: member.proposalTimeoutNanoseconds))
+      if let failure = await member.linearizableReadFailure(within: timeout) {
+        return failure.description
+      }
       return member.servesReportsOnly ? "the member is not ready" : nil
     case .nonLearner:
       return member.status.isLearner ? "not supported for learner" : nil

@@ -133,4 +133,12 @@ package final class LocalMember: Sendable {
     guard status.hasLeader else { return .noLeader }
     return await waitUntilUpToDate() ? nil : .timeout
   }
+
+  /// The same, but it also gives up on a member that cannot apply entries, as with a full or hung disk.
+  package func linearizableReadFailure(within timeout: Duration) async -> RequestError? {
+    let read = Task { await linearizableReadFailure() }
+    let timer = Task { if await Task.pause(for: timeout) { read.cancel() } }
+    defer { timer.cancel() }
+    return await read.value
+  }
 }
