@@ -158,12 +158,7 @@ final class StoreMaintenanceService: MaintenanceService {
       defer { loop.calls.eventLoop.execute { loop.responder.removeCancellationFlag(of: id) } }
       do {
         try result.get()
-        // Otherwise the new file would get the revisions that are about to be deleted.
-        let compacted: Revision = shared.store.compactedRevision
-        while shared.store.finishedCompaction < min(compacted, shared.store.compactedRevision) {
-          if cancellation.isSet || shared.local.isStopping { throw StorageError.cancelled }
-          usleep(10_000)
-        }
+        try Self.awaitCompactions(shared, cancellation)
         try Defragmenter(
           storage: shared.storage,
           directory: shared.settings.databaseDirectory,
@@ -172,12 +167,29 @@ final class StoreMaintenanceService: MaintenanceService {
         ).defragment(isCancelled: { shared.local.isStopping })
         shared.space.noteDefragmentation()
         loop.calls.respond(id, Etcdserverpb.DefragmentResponse())
+      } catch  where shared.local.isStopping {
+        loop.calls.finishCall(id, RPCStatus(.serverStopped))
       } catch {
         loop.calls.finishCall(
           id,
           RPCStatus(.internal, "etcdserver: defragmentation failed: \(error)")
         )
       }
+    }
+  }
+
+  /// Blocks until the compactions so far have deleted their revisions, which a defragmentation would otherwise copy. As in etcd, a client
+  /// that times out still gets its defragmentation, unless the compaction takes more than a minute.
+  private static func awaitCompactions(
+    _ shared: MemberContext,
+    _ cancellation: CancellationFlag
+  ) throws(StorageError) {
+    let compacted: Revision = shared.store.compactedRevision
+    let deadline = MonotonicTime.now.advanced(byNanoseconds: 60_000_000_000)
+    // A snapshot that is installed meanwhile may be compacted less.
+    while shared.store.finishedCompaction < min(compacted, shared.store.compactedRevision) {
+      if shared.local.isStopping || (cancellation.isSet && .now >= deadline) { throw .cancelled }
+      usleep(10_000)
     }
   }
 

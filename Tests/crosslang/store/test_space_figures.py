@@ -1,6 +1,5 @@
 """The sizes of a store mean what etcd's mean, and its housekeeping cancels no request."""
 
-import concurrent.futures
 import hashlib
 import random
 import time
@@ -8,7 +7,7 @@ import time
 import damage
 import grpc
 import pytest
-from semantics import Server
+from semantics import Server, wait_until
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("stubs")]
 
@@ -88,10 +87,23 @@ def test_a_snapshot_outlasts_a_compaction(count):
         assert hashlib.sha256(content[:-32]).digest() == content[-32:]
 
 
+def test_a_stalled_snapshot_does_not_accumulate_hidden_versions(aged):
+    import rpc_pb2_grpc
+    source = random.Random(5)
+    with slow_channel(aged) as channel:
+        parts = rpc_pb2_grpc.MaintenanceStub(channel).Snapshot(aged.pb.SnapshotRequest())
+        next(parts)
+        for _ in range(12):
+            aged.compact(write(aged, source.sample(KEYS, 3200), source), physical=True)
+        assert status(aged).dbSize < 1.25 * QUOTA_BYTES
+        with pytest.raises(grpc.RpcError, match="snapshot cancelled"):
+            list(parts)
+
+
 def test_a_defragmentation_waits_for_the_compaction():
     import rpc_pb2_grpc
     secret = b"a deleted secret"
-    with Server("martlet") as server, slow_channel(server) as channel, concurrent.futures.ThreadPoolExecutor() as pool:
+    with Server("martlet") as server, slow_channel(server) as channel:
         server.put(b"key/secret", secret)
         write(server, KEYS[:8000], random.Random(4))
         # Holds up the compaction.
@@ -99,10 +111,10 @@ def test_a_defragmentation_waits_for_the_compaction():
         next(stream)
         server.compact(server.delete(KEYS[2000], b"key0").header.revision)
         before = status(server).dbSize
-        done = pool.submit(server.maintenance.Defragment, server.pb.DefragmentRequest())
-        concurrent.futures.wait([done], timeout=1)
+        with pytest.raises(grpc.RpcError, match="DEADLINE_EXCEEDED"):
+            server.maintenance.Defragment(server.pb.DefragmentRequest(), timeout=3)
         stream.cancel()
-        done.result()
+        wait_until(lambda: damage.logged(server, "finished defragmenting"), "the defragmentation")
         content = damage.store(server).read_bytes()
         assert len(content) < before / 2
         assert content.count(secret) == 0

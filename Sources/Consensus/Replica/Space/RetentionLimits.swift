@@ -50,16 +50,15 @@ package struct RetentionLimits {
   package func mustCancel(
     _ purpose: ExportPurpose,
     from start: FileGrowth,
-    to now: FileGrowth,
-    bytesInUse: Int
+    to now: FileGrowth
   ) -> Bool {
     var bytesMax: Int =
       switch purpose {
-      case .backup: max((quotaBytes - bytesInUse) / 2, quotaBytes / 4, Self.clientSnapshotBytesMin)
+      case .backup: max((quotaBytes - now.inUse) / 2, quotaBytes / 4, Self.clientSnapshotBytesMin)
       case .member: max(quotaBytes, Self.memberSnapshotBytesMin)
       }
     if now.flushed - start.flushed < bytesMax { bytesMax += start.occupied }
-    return now.allocated > start.allocated
-      && now.allocated - max(start.occupied, now.occupied) > bytesMax
+    let needed: Int = start.occupied + max(0, now.inUse - start.inUse)
+    return now.allocated > start.allocated && now.allocated - needed > bytesMax
   }
 }

@@ -127,7 +127,7 @@ private struct FlushLoop {
       compactionStart = compactionStart ?? start
       reportCompaction()
     case (_, .flushed):
-      limitSnapshots()
+      storage.cancelExports(where: retention.mustCancel)
       dropPagesIfDue()
     case (_, .compacted(let revision)):
       pauses.recordMilliseconds(since: start)
@@ -152,12 +152,6 @@ private struct FlushLoop {
       now: lastStep.nanoseconds
     )
     if isOverdue { store.revokePins() }
-  }
-
-  private func limitSnapshots() {
-    storage.cancelExports {
-      retention.mustCancel($0, from: $1, to: $2, bytesInUse: storage.bytesInUse)
-    }
   }
 
   /// Counts only the deletions, which take most of a compaction's time.

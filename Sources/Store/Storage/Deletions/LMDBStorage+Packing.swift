@@ -7,7 +7,7 @@ extension LMDBStorage {
 
   package func packSparseRecords(quotaBytes: Int?) throws(StorageError) -> Bool {
     // During an export no freed page can be reused, so packing would only make the file grow.
-    guard hiddenCount > 0, exportCount == 0 else { return false }
+    guard hiddenCount > 0, currentExports.isEmpty else { return false }
     var bounds: [ChangeRevision] = []
     try transact { environment throws(StorageError) in
       bounds = DeletionPolicy.blocksToPack(

@@ -9,8 +9,8 @@ package enum ExportPurpose: Sendable {
   case member
 }
 
-/// A store's `bytesAllocated` and `bytesOccupied`, and the sum of what flushes have added to it.
-package typealias FileGrowth = (allocated: Int, occupied: Int, flushed: Int)
+/// A store's `bytesAllocated`, `bytesOccupied` and `bytesInUse`, and the sum of what flushes have added to it.
+package typealias FileGrowth = (allocated: Int, occupied: Int, inUse: Int, flushed: Int)
 /// Whether an export must be cancelled.
 package typealias ExportJudge = (ExportPurpose, _ start: FileGrowth, _ now: FileGrowth) -> Bool
 
@@ -164,18 +164,21 @@ extension LMDBStorage {
   package var exportCount: Int { exports.withLock { $0.count } }
 
   fileprivate var growth: FileGrowth {
-    (bytesAllocated, bytesOccupied, bytesFlushed.load(ordering: .relaxed))
+    (bytesAllocated, bytesOccupied, bytesInUse, bytesFlushed.load(ordering: .relaxed))
   }
 
-  package func cancelExports(where isExcessive: ExportJudge) {
-    // An export of a file that has been replaced keeps no pages of the current one.
+  /// The exports that keep pages from being reused. One of a file that has been replaced does not.
+  var currentExports: [LMDBExport] {
     let environment = current.withLock { current -> ObjectIdentifier? in
       current.environment.map(ObjectIdentifier.init)
     }
-    let excessive = exports.withLock { exports in
-      exports.filter { $0.environment == environment && isExcessive($0.purpose, $0.start, growth) }
+    return exports.withLock { exports in exports.filter { $0.environment == environment } }
+  }
+
+  package func cancelExports(where isExcessive: ExportJudge) {
+    for export in currentExports where isExcessive(export.purpose, export.start, growth) {
+      export.end()
     }
-    for export in excessive { export.end() }
   }
 
   /// Ends the transactions of all exports.

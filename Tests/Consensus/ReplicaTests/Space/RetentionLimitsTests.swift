@@ -29,7 +29,7 @@ struct RetentionLimitsTests {
     #expect(revokes([(0, 2000, true), (0, 2001, true)]) == [false, true])
   }
 
-  /// In MiB: a snapshot of 600 under a quota of 1000, which may retain 250.
+  /// In MiB: a snapshot of 600 under a quota of 1000, which may retain 250. `now` is the file, the size in use, and what was flushed.
   @Test(arguments: [
     // Clients overwrite data, and add some.
     ((850, 600, 250), false), ((851, 600, 251), true), ((950, 950, 350), false),
@@ -40,9 +40,8 @@ struct RetentionLimitsTests {
     func cancels(_ purpose: ExportPurpose) -> Bool {
       RetentionLimits(quotaBytes: 1000 << 20).mustCancel(
         purpose,
-        from: (600 << 20, 600 << 20, 0),
-        to: (now.0 << 20, now.1 << 20, now.2 << 20),
-        bytesInUse: now.1 << 20
+        from: (600 << 20, 600 << 20, 600 << 20, 0),
+        to: (now.0 << 20, now.0 << 20, now.1 << 20, now.2 << 20)
       )
     }
     #expect(cancels(.backup) == isCancelled && !cancels(.member))
