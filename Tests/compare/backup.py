@@ -219,7 +219,9 @@ def restore(sizes, _):
             for base in [item for item in backups.objects(directory) if item.start is None][1:]:
                 os.remove(base.path)
             timed_restore(f"{title}, from the log", directory)
-            shutil.rmtree(directory)
+            # The directory's mark stays: without it, the member would wait for a mount.
+            for history in pathlib.Path(directory).glob("history-*"):
+                shutil.rmtree(history)
             backups.wait_for_backup(member.start(), directory)
             member.stop()
             timed_restore(f"{title}, from a base snapshot", directory)
