@@ -64,6 +64,7 @@ TABLES = {
         Row("random-pods-list", "elapsed_ms", "the same with random values", "TLS; the client's speed"),
         Row("pods-snapshot", "elapsed_ms", "snapshot of the pods", "decompression; the client's disk"),
         Row("pods-defragment", "elapsed_ms", "their defragmentation", "idle cores for compression"),
+        Row("pods-defragment", "server_cpu_ms", "its CPU time", "compression, which etcd does not need"),
     ],
     "CPU per request, µs": [
         Row("put", "server_cpu_us", "put of 256 bytes at full load", "batches"),
