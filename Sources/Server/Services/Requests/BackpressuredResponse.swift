@@ -38,7 +38,7 @@ extension ResponseSource {
 }
 
 /// A response that the reader pool makes piece by piece, each when the client has taken enough of those
-/// before. So a slow client costs the memory of one piece and no thread. The response begins when it has its
+/// before. So a slow client costs the memory of one or two pieces and no thread. The response begins when it has its
 /// turn, see `ResponseScheduler`.
 final class BackpressuredResponse: @unchecked Sendable {
   // `source.next` runs on one pool thread at a time; everything else happens on the event loop.
