@@ -17,6 +17,8 @@ from runner.swift_builds import (
 from runner.swift_tests import swift_tests
 
 SYSTEM_TAGS = {"root", "slow"}
+# The tests without timers run serially. Their slowest target has its own step, so that the tier uses two cores to its end.
+STORAGE_TESTS = "^StorageTests"
 BENCHMARKS = ("switch", "compare", "compare_cluster", "failover", "library", "v2", "store", "backup", "real", "load", "handshakes",
               "recovery")
 LONG_FORM = {"MARTLET_LONG": "1"}
@@ -55,8 +57,10 @@ PARTS = {
         clients,
         python_tests("default", build, clients, workers=4),
         swift_tests("Swift tests without timers", RELEASE, build, without=SYSTEM_TAGS | {"timers"},
-                    arguments=["--no-parallel"]),
+                    arguments=["--no-parallel", "--skip", STORAGE_TESTS]),
         swift_tests("Swift tests with timers", RELEASE, build, only={"timers"}, without=SYSTEM_TAGS),
+        swift_tests("Swift tests of the storage", RELEASE, build, without=SYSTEM_TAGS | {"timers"},
+                    arguments=["--no-parallel", "--filter", STORAGE_TESTS]),
     ],
     "system": [
         tools,
