@@ -70,7 +70,7 @@ PARTS = {
         Step("compiler warnings", lambda _: find_warnings(ROOT), [build]),
         command("Python lint", "Tests/lint-python", tools),
         command("generated code", "codegen/generate --check", tools),
-        python_tests("system", tools, releases=[LAST]),
+        python_tests("system", tools, releases=[LAST], workers=8),
         command("documentation", "Tests/documentation", tools),
         command("models", "Tests/models/run", tools),
     ],
