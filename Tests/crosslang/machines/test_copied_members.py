@@ -76,6 +76,10 @@ def introduce(copies: list[Member]) -> None:
         twin.initial_cluster = ",".join(f"{other.name}={other.peer_url}" for other in copies)
 
 
+def wait_until_listed(copies: list[Member]) -> None:
+    eventually("the copies' URLs", lambda: all(twin.peer_url in ctl(copies[0], "member list") for twin in copies))
+
+
 @pytest.mark.parametrize("kind", ["managed", "flags"])
 def test_restarted_clones_never_take_the_place_of_a_stopped_member(clone, kind):
     with ManagedCluster(3) if kind == "managed" else Cluster("martlet") as cluster:
@@ -188,8 +192,25 @@ def test_copies_of_all_members_never_mix_with_originals_that_return(clone, kind)
         assert ctl(cluster.members[-1], "get k --print-value-only") == "original"
         assert ctl(copies[-1], "get k --print-value-only") == "copy"
         if kind == "managed":
+            wait_until_listed(copies)
             token = ctl(copies[0], "member invite")
             assert ctl(cluster.member("new", token).start(), "get k --print-value-only") == "copy"
+
+
+def test_copies_of_all_members_correct_their_member_list_although_the_originals_have_returned(clone):
+    with ManagedCluster(2) as cluster:
+        stop(*cluster.members)
+        copies = [clone(member) for member in cluster.members]
+        start(*copies)
+        wait_until_listed(copies)
+        # As if the originals had returned before the correction.
+        ctl(copies[0], f"member update b --peer-urls {cluster.members[1].peer_url}")
+        copies[1].stop()
+        start(*cluster.members)
+        listed = ctl(cluster.members[0], "member list")
+        start(copies[1])
+        wait_until_listed(copies)
+        assert ctl(cluster.members[0], "member list") == listed
 
 
 def test_copies_of_all_members_leave_the_originals_backup_alone(clone, tmp_path):

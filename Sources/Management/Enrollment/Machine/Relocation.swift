@@ -83,13 +83,27 @@ package final class Relocation: Sendable {
     return false
   }
 
+  /// Two processes have this member's IDs but do not count: a copy that waits to be accepted, and one of another lineage.
   private func responds(atAnyOf urls: [String]) async -> Bool {
+    let lineage: UInt64 = member.peers.configuration.holders.table.presumedLineage
+    // A claim without an address changes nothing, and makes the response include the lineage.
+    let request = Martletpb.ClusterStateRequest(
+      clusterID: member.clusterID.rawValue,
+      lineage: lineage,
+      claim: .init(memberID: member.memberID.rawValue)
+    )
     for url in urls.compactMap({ try? ServerURL($0) }) {
       let state = try? await PeerTransport.clusterState(
         at: url,
+        request,
         tls: tls?.client,
         timeout: Self.timeout
       )
+      if let report = state?.holderReport,
+        report.isDisplaced || report.holders?.presumedLineage != lineage
+      {
+        continue
+      }
       if state?.clusterID == member.clusterID.rawValue, state?.memberID == member.memberID.rawValue
       {
         return true
