@@ -74,7 +74,8 @@ def test_mistakes_and_kills(tmp_path):
             member.adopt("--finish")
             member.adopt("--finish")
             kill_during_start(member)
-        cluster.wait_until_managed()
+        # A kill counts as a crash if the member was already serving.
+        cluster.wait_until_managed(tolerated="repeated-restarts")
         assert cluster.ctl("get", "key", "--print-value-only").stdout == "kept\n"
         eventually("the saved stage", lambda: c.stage == "finished")
         assert "already managed" in c.adopt("--finish")

@@ -132,10 +132,11 @@ class OldCluster(ManagedCluster):
             return report["problems"][0]
         return [step["command"] for step in eventually(summary, note, pause=0.2)["steps"] if step.get("command")]
 
-    def wait_until_managed(self) -> None:
+    def wait_until_managed(self, tolerated: str = "") -> None:
+        """`tolerated` is the code of a problem that may remain."""
         def is_managed() -> bool:
             report = json.loads(self.ctl("status", "-w=json").stdout)
-            assert not report["problems"], report["problems"]
+            assert all(problem["code"] == tolerated for problem in report["problems"]), report["problems"]
             return True
         eventually("a status without problems", is_managed, pause=0.2)
 
