@@ -152,7 +152,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A disk of {{ $labels.instance }} has {{ humanize1024 $value }}B free."
-          description: A member with a full disk rejects writes. Free or add space.
+          description: Writes fail at a member with a full disk. Free or add space.
           runbook: problem-reference.md#disk-low
       - alert: MartletMemberRepaired
         expr: increase(martlet_repairs_total[1d]) > 0
