@@ -116,26 +116,25 @@ package struct ClusterSurvey: Sendable {
       let reason = "the member is a learner, which does not list its cluster"
       return status.leader == 0 ? .leaderless(reason) : .withheld(reason)
     }
-    async let metrics = metrics(of: endpoint, connection)
-    let list: Etcdserverpb.MemberListResponse =
-      try await connection.call(
-        "Cluster/MemberList",
-        Etcdserverpb.MemberListRequest(),
-        isRead: true
-      )
-    var isConfirmed = status.leader != 0
-    do throws(ClientError) {
-      if isConfirmed { _ = try await connection.range(.init(key: Array("health".utf8))) }
-    } catch {
-      isConfirmed = !error.mayBeLackOfQuorum
+    let (page, (members, isConfirmed)) = try await concurrently {
+      await metrics(of: endpoint, connection)
+    } and: { () async throws(ClientError) -> ([Etcdserverpb.Member], Bool) in
+      let list: Etcdserverpb.MemberListResponse =
+        try await connection.call(
+          "Cluster/MemberList",
+          Etcdserverpb.MemberListRequest(),
+          isRead: true
+        )
+      var isConfirmed = status.leader != 0
+      do throws(ClientError) {
+        if isConfirmed { _ = try await connection.range(.init(key: Array("health".utf8))) }
+      } catch {
+        isConfirmed = !error.mayBeLackOfQuorum
+      }
+      return (list.members, isConfirmed)
     }
     return .view(
-      ClusterView(
-        status,
-        members: list.members,
-        metrics: await metrics,
-        isQuorumConfirmed: isConfirmed
-      )
+      ClusterView(status, members: members, metrics: page, isQuorumConfirmed: isConfirmed)
     )
   }
 

@@ -68,9 +68,9 @@ package struct TopReport: Sendable {
     }
     self.dimension = dimension
     self.order = order
-    async let details =
-      dimension == .client ? try? top(.client, limit: Self.connectionsRead, depth: 2) : nil
-    response =
+    let (details, response) = try await concurrently {
+      dimension == .client ? try? await top(.client, limit: Self.connectionsRead, depth: 2) : nil
+    } and: { () async throws(ClientError) -> Martletpb.TopResponse in
       switch dimension {
       case .client: try await top(.client, limit: limit)
       case .connection: try await top(.client, limit: limit, depth: 2)
@@ -78,7 +78,9 @@ package struct TopReport: Sendable {
       case .prefix: try await top(.prefix, limit: limit, depth: depth)
       case .method: try await top(.method, limit: limit)
       }
-    connections = await details?.rows ?? []
+    }
+    self.response = response
+    connections = details?.rows ?? []
   }
 
   package var total: Martletpb.LoadRow { response.total ?? .init() }

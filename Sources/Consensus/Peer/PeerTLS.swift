@@ -1,3 +1,4 @@
+import MartletBase
 package import MartletTLS
 
 /// The TLS of the peer port and of connections to others' peer ports.
@@ -14,8 +15,6 @@ package struct PeerTLS: Sendable {
 
   /// Checks the files for changes regularly, until the task is cancelled.
   package func watchFiles() async {
-    async let dialing: Void = client.watchFiles()
-    await server.watchFiles()
-    await dialing
+    await concurrently(client.watchFiles, and: server.watchFiles)
   }
 }

@@ -42,14 +42,15 @@ extension MartletBench {
         )
       }
       let watch = try await client.watch(.prefix(prefix), WatchOptions(includesPrevious: true))
-      async let watching: Void = Self.receive(load.total, from: watch)
+      let watching = Task { [count = load.total] in try await Self.receive(count, from: watch) }
+      defer { watching.cancel() }
       let result = try await MartletBench.measure(load, isTraced: trace != nil) { loop, loopCount in
         UpdateWorkload(
           stride(from: loop, to: pairs.count, by: loopCount).map { pairs[$0] },
           clients: load.clients
         )
       }
-      if result.failures == 0 { try await watching }
+      if result.failures == 0 { try await watching.value }
       await client.close()
       try MartletBench.report(result, load)
       if let trace { try result.trace.write(to: trace) }

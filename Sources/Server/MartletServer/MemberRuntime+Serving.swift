@@ -122,10 +122,12 @@ extension MemberRuntime {
       if let standby = context.standby { jobs.append(standby.run) }
       startJobs(configuration.source, adding: jobs) { [fatal = member.fatal] in
         guard await isReady.wait() else { return }
-        async let recording: Void = process.crashes.run(fatal)
-        await v2TakeOver.run()
-        await v2.run()
-        await recording
+        await concurrently {
+          await process.crashes.run(fatal)
+        } and: {
+          await v2TakeOver.run()
+          await v2.run()
+        }
       }
       let bound = try await listen(listeners, configuration)
       local.status.integrity.endRepair()

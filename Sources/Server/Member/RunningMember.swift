@@ -182,9 +182,7 @@ package final class RunningMember: Sendable {
 
   /// Closes the connections to the peers, which ends all calls to them and all snapshot transfers.
   package func stopPeers() async {
-    async let sending: Void = snapshots.stopSending()
-    await local.peers.stop()
-    await sending
+    await concurrently(snapshots.stopSending, and: local.peers.stop)
     snapshots.stopReceiving()
   }
 

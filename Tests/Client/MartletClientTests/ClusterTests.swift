@@ -78,14 +78,16 @@ struct ClusterTests {
       let told = Told()
       try await withClient(cluster.addresses) { client in
         let isOver = Flag()
-        async let writing: Void = withTaskGroup(of: Void.self) { group in
-          for writer in 0..<4 {
-            group.addTask {
-              var number = 0
-              while !isOver.isRaised, number < 2_000 {
-                let key = "w/\(writer)/\(number)"
-                number += 1
-                told.note(key, await Self.outcome(of: key, client))
+        let writing = Task {
+          await withTaskGroup(of: Void.self) { group in
+            for writer in 0..<4 {
+              group.addTask {
+                var number = 0
+                while !isOver.isRaised, number < 2_000 {
+                  let key = "w/\(writer)/\(number)"
+                  number += 1
+                  told.note(key, await Self.outcome(of: key, client))
+                }
               }
             }
           }
@@ -100,11 +102,11 @@ struct ClusterTests {
           }
         } catch {
           isOver.raise()
-          await writing
+          await writing.value
           throw error
         }
         isOver.raise()
-        await writing
+        await writing.value
       }
       var versions: [String: Int64] = [:]
       try await withClient(cluster.addresses) { client in

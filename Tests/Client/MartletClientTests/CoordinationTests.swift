@@ -105,14 +105,14 @@ struct CoordinationTests {
           try await withClient([proxies[0].address]) { client in
             let lease = try await other.leases.grant(ttl: .seconds(60)).id
             let lock = try await other.locks.lock("lock", lease: lease)
-            async let waited = client.withLock("lock") { $0.fencingToken }
+            let waited = Task { try await client.withLock("lock") { $0.fencingToken } }
             try await eventually { try await other.kv.count(.prefix("lock/")) == 2 }
             let accepted = proxies[0].acceptCount
             await proxies[0].cut()
             try await eventually { proxies[0].acceptCount > accepted }
             try await eventually { try await other.kv.count(.prefix("lock/")) == 2 }
             try await other.locks.unlock(lock)
-            #expect(try await waited > lock.fencingToken)
+            #expect(try await waited.value > lock.fencingToken)
           }
         }
       }

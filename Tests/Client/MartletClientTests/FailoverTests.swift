@@ -29,7 +29,7 @@ struct FailoverTests {
           for name in 0..<4 { try await client.kv.put("warm/\(name)", "") }
           for proxy in proxies { proxy.set(.muteAnswers) }
           let muted = proxies.map(\.mutedRequestBytes).reduce(0, +)
-          async let put = client.kv.put("once", "1")
+          let put = Task { try await client.kv.put("once", "1") }
           // The request has reached the server when the store shows it.
           try await eventually { try await version("once", target) == 1 }
           #expect(proxies.map(\.mutedRequestBytes).reduce(0, +) > muted)
@@ -38,7 +38,7 @@ struct FailoverTests {
             await proxy.cut()
           }
           do {
-            _ = try await put
+            _ = try await put.value
             Issue.record("the answer came through")
           } catch let error as ClientError {
             #expect(error.code == .unavailable && error.outcome == .unknown, "\(error)")
@@ -60,11 +60,11 @@ struct FailoverTests {
           try await client.kv.put("a", "1")
           proxies[0].set(.muteAnswers)
           let muted = proxies[0].mutedRequestBytes
-          async let value = client.kv.get("a")
+          let read = Task { try await client.kv.get("a") }
           try await eventually { proxies[0].mutedRequestBytes > muted }
           proxies[0].set(.pass)
           await proxies[0].cut()
-          #expect(try await value?.text == "1")
+          #expect(try await read.value?.text == "1")
         }
       }
     }

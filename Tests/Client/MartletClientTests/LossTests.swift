@@ -33,7 +33,8 @@ struct LossTests {
       let candidacy = server.client.candidacy(for: "chair", value: "a") {
         try await $0.commit(Transaction().then(.put("data/b", "")))
       }
-      async let _ = candidacy.run()
+      let running = Task { try await candidacy.run() }
+      defer { running.cancel() }
       try await waitUntil { try await server.admin.limits.list().prefixes[0].rejections > 0 }
       try await server.admin.delete("data/a")
       try await waitUntil { try await server.admin.get("data/b") != nil }

@@ -23,7 +23,7 @@ struct OutcomeTests {
         try await withClient(proxies.map(\.address)) { client in
           try await client.kv.put("warm", "")
           let isOver = Flag()
-          async let faults: Void = Self.disturb(proxies, seed, until: isOver)
+          let faults = Task { await Self.disturb(proxies, seed, until: isOver) }
           await withTaskGroup(of: Void.self) { group in
             for writer in 0..<4 {
               group.addTask {
@@ -35,7 +35,7 @@ struct OutcomeTests {
             }
           }
           isOver.raise()
-          await faults
+          await faults.value
         }
         var versions: [String: Int64] = [:]
         try await withClient([target]) { client in

@@ -76,9 +76,9 @@ struct WatchTests {
               case 1: for proxy in proxies { proxy.cut(afterAnswerBytes: 2_000) }
               default: break
               }
-              async let written: Void = Self.put(names, writer)
+              let written = Task { try await Self.put(names, writer) }
               if round % 3 == 2 {
-                try await written
+                try await written.value
                 for proxy in proxies { await proxy.cut() }
               }
               for name in names {
@@ -87,7 +87,7 @@ struct WatchTests {
                 #expect(event.revision > revision)
                 revision = event.revision
               }
-              try await written
+              try await written.value
             }
             #expect(proxies.map(\.acceptCount).reduce(0, +) >= 10)
           }

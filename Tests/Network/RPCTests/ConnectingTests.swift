@@ -162,7 +162,7 @@ struct ConnectingTests {
     try await withServer(configuration) { fixture in
       let hanging = Task { () -> Blob in try await fixture.client.unary(Echo.hang, Blob("x")) }
       await fixture.log.wait(for: "hanging")
-      async let waiting: Blob = fixture.client.unary(Echo.unary, Blob("next"))
+      let waiting = Task { () -> Blob in try await fixture.client.unary(Echo.unary, Blob("next")) }
       // This call is behind the one that waits for its turn.
       let late = Task { () -> Blob in
         let options = CallOptions(timeout: .milliseconds(1))
@@ -171,7 +171,7 @@ struct ConnectingTests {
       let error = await #expect(throws: RPCError.self) { try await late.value }
       #expect(error?.mayHaveBeenProcessed == false)
       hanging.cancel()
-      let text = try await waiting.text
+      let text = try await waiting.value.text
       #expect(text == "next")
     }
   }

@@ -198,7 +198,7 @@ struct LifecycleTests {
       await call.send(Blob("before"))
       let before = try await responses.next()?.text
       #expect(before == "before")
-      async let drained: Void = fixture.server.drain(timeout: .seconds(30))
+      let drained = Task { await fixture.server.drain(timeout: .seconds(30)) }
       // New calls are refused sooner or later, and the old one goes on.
       var isRefused = false
       while !isRefused {
@@ -215,7 +215,7 @@ struct LifecycleTests {
       call.finishSending()
       let last = try await responses.next()
       #expect(last == nil)
-      await drained
+      await drained.value
     }
   }
 

@@ -89,12 +89,12 @@ struct AddressNameVerifierTests {
     let listener = try await TLSListener(tls)
     let member = try setup.authority.issue("m1", names: ["m1.example.com"], addresses: [])
     let client = try setup.client(member)
-    async let greeting = listener.greet(client)
+    let greeting = Task { try await listener.greet(client) }
     // Other connections are served meanwhile.
     let other = try setup.authority.issue("m2", names: ["m2.example.com"])
     try await listener.expectGreeting("m2", for: try setup.client(other))
     gate.signal()
-    #expect(try await greeting.text == "m1")
+    #expect(try await greeting.value.text == "m1")
 
     gate.signal()
     let stranger = try setup.authority.issue("m3", names: ["m3.example.com"], addresses: [])

@@ -162,17 +162,17 @@ struct OriginTests {
         if random.oneIn(3) { _ = try harness.store.compactionStep(limit: 50) }
       }
       let (store, first, isDone) = (harness.store, model[0].origin, Flag())
-      async let isStable = Task.detached {
+      let reader = Task.detached {
         var isStable = true
         repeat {
           isStable = isStable && (try? store.origins(of: [Revision(2)])) == [Revision(2): first]
           await Task.yield()
         } while !isDone.value.load(ordering: .acquiring)
         return isStable
-      }.value
+      }
       let finished = Result { try harness.finishCompaction() }
       isDone.value.store(true, ordering: .releasing)
-      let wasStable = await isStable
+      let wasStable = await reader.value
       try finished.get()
       #expect(wasStable)
       for (place, change) in model.enumerated() where harness.has(change.key, Int64(place + 2)) {

@@ -23,8 +23,11 @@ final class CacheDriver: Sendable {
     let worker = Worker(scope: scope, range: range)
     self.worker = worker
     task = Task {
-      async let _ = worker.confirmRegularly()
-      await worker.follow(apply)
+      await withDiscardingTaskGroup { group in
+        group.addTask { await worker.confirmRegularly() }
+        await worker.follow(apply)
+        group.cancelAll()
+      }
     }
     try await worker.state.wait {
       $0.confirmed != nil ? .success(()) : $0.failure.map { .failure($0) }

@@ -141,8 +141,11 @@ final class SharedWatchStream: Sendable {
       if !mayGoOn { call.cancel() }
       let beating = heartbeat.map { heartbeat in
         Background.task {
-          async let _ = self.learnProgressOrder(caller)
-          await self.beat(heartbeat, call)
+          await withDiscardingTaskGroup { group in
+            group.addTask { await self.learnProgressOrder(caller) }
+            await self.beat(heartbeat, call)
+            group.cancelAll()
+          }
         }
       }
       await read(call)

@@ -28,9 +28,13 @@ package struct ClusterObservation: Sendable {
   /// The response has no header, and nothing about a managed cluster. A standby has no quorum to confirm.
   package func run(as role: MemberRole = .member) async -> Martletpb.ClusterReportResponse {
     let before = (host.replicaStatus.leader, host.others)
-    async let hasQuorum: Bool = role.canConfirmReads ? confirmQuorum() : false
-    var response = Martletpb.ClusterReportResponse(members: await observeAll())
-    response.hasQuorum = await hasQuorum
+    let (hasQuorum, members) = await concurrently {
+      role.canConfirmReads ? await confirmQuorum() : false
+    } and: {
+      await observeAll()
+    }
+    var response = Martletpb.ClusterReportResponse(members: members)
+    response.hasQuorum = hasQuorum
     // Reports from before an election would contradict the quorum, and a follower's list of members may have been stale.
     if response.hasQuorum, (host.replicaStatus.leader, host.others) != before {
       response.members = await observeAll()

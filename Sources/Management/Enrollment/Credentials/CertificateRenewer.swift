@@ -184,30 +184,32 @@ package final class CertificateRenewer: Sendable {
     memberURLs: @escaping @Sendable () -> [String],
     isRevoked: @escaping @Sendable (CertificateSummary) -> Bool
   ) async {
-    async let writing: Void = WorkerThread.run(name: "martlet-certs", closing: writer) {
-      // Only changes are written, so that a member with an outdated list does not keep undoing the updates of
-      // another one that shares the file.
-      var written: [String] = []
-      var pause: UInt64
+    await concurrently {
+      await WorkerThread.run(name: "martlet-certs", closing: self.writer) {
+        // Only changes are written, so that a member with an outdated list does not keep undoing the updates of
+        // another one that shares the file.
+        var written: [String] = []
+        var pause: UInt64
+        repeat {
+          pause = self.save() ? Self.fileCheckNanoseconds : Self.retryNanoseconds
+          self.renewAdminConfig(isRevoked)
+          let urls = memberURLs()
+          guard !urls.isEmpty, urls != written else { continue }
+          self.attempt("failed to update the endpoints in the administrator's file") {
+            try self.certificates.adminFile(self.authorities)?.follow(memberURLs: urls)
+            written = urls
+          }
+        } while self.writer.sleep(nanoseconds: pause)
+      }
+    } and: {
+      var seen: [String] = []
       repeat {
-        pause = self.save() ? Self.fileCheckNanoseconds : Self.retryNanoseconds
-        self.renewAdminConfig(isRevoked)
         let urls = memberURLs()
-        guard !urls.isEmpty, urls != written else { continue }
-        self.attempt("failed to update the endpoints in the administrator's file") {
-          try self.certificates.adminFile(self.authorities)?.follow(memberURLs: urls)
-          written = urls
-        }
-      } while self.writer.sleep(nanoseconds: pause)
+        let isDue: Bool = urls != seen || administrator.map { isRevoked($0.summary) } == true
+        if !renew(now: WallClock.seconds()), isDue { checkFiles() }
+        seen = urls
+      } while await Task.pause(for: Self.checkInterval)
     }
-    var seen: [String] = []
-    repeat {
-      let urls = memberURLs()
-      let isDue: Bool = urls != seen || administrator.map { isRevoked($0.summary) } == true
-      if !renew(now: WallClock.seconds()), isDue { checkFiles() }
-      seen = urls
-    } while await Task.pause(for: Self.checkInterval)
-    await writing
   }
 
   @discardableResult

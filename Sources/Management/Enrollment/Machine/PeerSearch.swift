@@ -60,9 +60,7 @@ package struct PeerSearch: Sendable {
   /// The background job.
   package func run() async {
     guard member.status.role.mayContactPeers else { return }
-    async let asking: Void = askHosts()
-    await exchangeBroadcasts()
-    await asking
+    await concurrently(askHosts, and: exchangeBroadcasts)
   }
 
   private func askHosts() async {

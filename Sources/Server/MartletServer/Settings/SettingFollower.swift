@@ -120,17 +120,20 @@ final class SettingFollower: MemberSettingSource {
   /// Returns false if something has failed that may succeed later.
   private func follow(_ input: Input, isReady: Bool) async -> Bool {
     let decided: EffectiveSettings = decide(input)
-    async let auditFailure: String? = followAudit(decided, input.table)
     var (result, hasSucceeded) = (decided, true)
-    do {
-      try await backup.follow(decided, version: input.table.version, keepsLog: !isReady) {
-        try await calls.run(about: $0, within: Self.openTimeout, $1)
+    let (auditFailure, _) = await concurrently {
+      await self.followAudit(decided, input.table)
+    } and: {
+      do {
+        try await backup.follow(decided, version: input.table.version, keepsLog: !isReady) {
+          try await calls.run(about: $0, within: Self.openTimeout, $1)
+        }
+      } catch {
+        result.note("\(error)", of: .backupURL, using: "")
+        hasSucceeded = false
       }
-    } catch {
-      result.note("\(error)", of: .backupURL, using: "")
-      hasSucceeded = false
     }
-    if let failure = await auditFailure {
+    if let failure = auditFailure {
       result.note(failure, of: .auditLog, using: context.audit?.settings.path ?? "")
       hasSucceeded = false
     }

@@ -144,19 +144,20 @@ package final class MemberReporter: Sendable {
       report.auditRotationFailure = shared.audit?.rotationFailure ?? ""
     }
     let isDiskFull = shared.quota.refusal(of: 1) == .diskFull
-    async let free = freeBytes.value(within: Self.queryTimeout)
-    async let memory = process.memory()
-    async let handshakeFailures = handshakeFailures()
-    async let check = encryption.value(within: Self.queryTimeout)
+    // These tasks need no cancellation, because each has a timeout.
+    let free = Task { await freeBytes.value(within: Self.queryTimeout) }
+    let memory = Task { await process.memory() }
+    let handshakeFailures = Task { await self.handshakeFailures() }
+    let check = Task { await encryption.value(within: Self.queryTimeout) }
     let failure = await logFailure.value(within: Self.queryTimeout) ?? ""
     report.diskFailure = isDiskFull ? "no space left on device" : failure
-    report.diskFreeBytes = Int64(await free ?? -1)
-    if let check = await check {
+    report.diskFreeBytes = Int64(await free.value ?? -1)
+    if let check = await check.value {
       report.safeguards?.keyFailure = check.keyFailure ?? ""
       report.safeguards?.plainFiles = check.plainFiles
     }
-    report.memory = await memory
-    report.handshakeFailures = await handshakeFailures
+    report.memory = await memory.value
+    report.handshakeFailures = await handshakeFailures.value
     report.recentCrashes = UInt64(process.crashes.recentCount)
     report.failingTasks = shared.local.tasks.lasting()
     return report

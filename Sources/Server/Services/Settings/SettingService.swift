@@ -58,13 +58,16 @@ final class SettingService: SettingsService {
     if let failure = await shared.local.linearizableReadFailure() { throw RPCStatus(failure) }
     let proposed = Martletpb.Setting(name: message.name, value: message.value)
     let version: UInt64 = shared.status.settings.version
-    async let ownRefusal: String? = own.refusal(of: proposed, after: version)
-    let (shares, _) = await LoadReporter.fromPeers(shared, timeout: peerTimeouts.check) {
-      (peer, options) async throws(RPCError) in
-      try await peer.checkSetting(.init(version: version, proposed: proposed), options: options)
+    let (ownRefusal, (shares, _)) = await concurrently {
+      await own.refusal(of: proposed, after: version)
+    } and: {
+      await LoadReporter.fromPeers(shared, timeout: peerTimeouts.check) {
+        (peer, options) async throws(RPCError) in
+        try await peer.checkSetting(.init(version: version, proposed: proposed), options: options)
+      }
     }
     var refusals: [(name: String, reason: String)] = shares.map { ($0.0, $0.1.refusal) }
-    refusals.append((own.effective.configuration.name, await ownRefusal ?? ""))
+    refusals.append((own.effective.configuration.name, ownRefusal ?? ""))
     let byReason = Dictionary(grouping: refusals.filter { !$0.reason.isEmpty }, by: \.reason)
     guard !byReason.isEmpty else { return }
     let clauses: [String] = byReason.map { reason, members in
@@ -97,12 +100,15 @@ final class SettingService: SettingsService {
     _ shared: MemberContext
   ) async -> Martletpb.ListSettingsResponse {
     let (table, isBackupPaused) = shared.status.settingState
-    async let ownShare: Martletpb.MemberSettings = own.report(after: table.version)
-    let (shares, missing) = await LoadReporter.fromPeers(shared, timeout: peerTimeouts.list) {
-      (peer, options) async throws(RPCError) in
-      try await peer.effectiveSettings(.init(version: table.version), options: options)
+    let (ownShare, (shares, missing)) = await concurrently {
+      await own.report(after: table.version)
+    } and: {
+      await LoadReporter.fromPeers(shared, timeout: peerTimeouts.list) {
+        (peer, options) async throws(RPCError) in
+        try await peer.effectiveSettings(.init(version: table.version), options: options)
+      }
     }
-    let members: [Martletpb.MemberSettings] = shares.map(\.1) + [await ownShare]
+    let members: [Martletpb.MemberSettings] = shares.map(\.1) + [ownShare]
     let settings: [Martletpb.Setting] = ClusterSetting.allCases.map { setting in
       table.entries.first { $0.name == setting.name }?.message ?? .init(name: setting.name)
     }

@@ -392,7 +392,7 @@ struct MemberAuthTests {
       let auth = AuthClient(member.client)
       let refusalsMin = 600 - 2 * 256
       // Other calls are served while passwords are hashed and log-ins wait for it.
-      async let beside: Void = { for _ in 0..<20 { try await alice.put("a", "1") } }()
+      let beside = Task { for _ in 0..<20 { try await alice.put("a", "1") } }
       let outcomes = await withTaskGroup(of: RPCCode?.self) { group in
         for _ in 0..<600 {
           group.addTask {
@@ -413,7 +413,7 @@ struct MemberAuthTests {
         }
         return codes
       }
-      try await beside
+      try await beside.value
       #expect(outcomes[.unknown] == nil, "nobody got in")
       #expect((outcomes[.resourceExhausted] ?? 0) >= refusalsMin, "\(outcomes)")
       let values = try await alice.get("a")

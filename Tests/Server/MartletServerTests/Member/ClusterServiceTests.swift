@@ -218,7 +218,7 @@ struct ClusterServiceTests {
       )
       let name = Array("mutex".utf8)
       let held = try await lock.lock(.init(name: name))
-      async let second = waiting.lock(.init(name: name))
+      let second = Task { try await waiting.lock(.init(name: name)) }
       let watch = try await WatchClient(cluster.node(other).client).watch(
         options: CallOptions(timeout: .seconds(60))
       )
@@ -233,7 +233,7 @@ struct ClusterServiceTests {
       #expect(events.events.first?.kv?.modRevision == put.header?.revision)
       #expect(try #require(put.header?.revision) > createdAt)
       _ = try await lock.unlock(.init(key: held.key))
-      let next = try await second
+      let next = try await second.value
       #expect(next.key != held.key)
       let lease = try await LeaseClient(cluster.node(other).client).leaseGrant(.init(ttl: 60))
       let election = ElectionClient(try cluster.node(other).client)
