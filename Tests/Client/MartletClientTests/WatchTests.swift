@@ -181,16 +181,20 @@ struct WatchTests {
     }
   }
 
-  @Test(arguments: ServerKind.available)
+  @Test(.timeLimit(.minutes(5)), arguments: ServerKind.available)
   func progressIsToldToWhoAsks(server: ServerKind) async throws {
     try await server.withClient { client in
       let asking = try await client.watch("asking")
       let silent = try await client.watch("silent")
       let last = try await client.kv.put("elsewhere", "1").revision
-      await asking.requestProgress()
       var batches = asking.batches.makeAsyncIterator()
-      let answer = try #require(try await batches.next())
-      #expect(answer.events.isEmpty)
+      var answer: WatchBatch
+      // The watch's member may apply the write later than the member that has acknowledged it.
+      repeat {
+        await asking.requestProgress()
+        answer = try #require(try await batches.next())
+        #expect(answer.events.isEmpty)
+      } while server == .cluster && answer.header.revision < last
       #expect(answer.revision == last && answer.header.revision == last)
       // A request is also answered when there is nothing new.
       await asking.requestProgress()
