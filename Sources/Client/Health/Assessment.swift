@@ -105,11 +105,12 @@ package struct Assessment: Sendable {
     }
     if !failed.isEmpty {
       let spare = cluster.voters.count - failed.count - cluster.quorumSize
-      clauses.append(
-        spare > 0
-          ? "the cluster tolerates \(Wording.count(spare, "more failure"))"
-          : "one more failure stops writes"
-      )
+      switch spare {
+      case 1...: clauses.append("the cluster tolerates \(Wording.count(spare, "more failure"))")
+      case 0: clauses.append("one more failure stops writes")
+      // A member can fail between the confirmation of the quorum and its report.
+      default: clauses.append("the quorum may be lost")
+      }
     }
     let rest = further > 0 ? " (and \(Wording.count(further, "more problem")))" : ""
     return "Degraded: " + clauses.joined(separator: "; ") + rest

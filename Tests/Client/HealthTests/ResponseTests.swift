@@ -73,6 +73,11 @@ import Testing
     }
   }
 
+  @Test func aMajorityFailsAfterTheQuorumWasConfirmed() {
+    let view = ClusterView("a", "b", "c") { $0.stop(1, 2) }
+    #expect(Assessment(view).verdict == "Degraded: b and c are down; the quorum may be lost")
+  }
+
   @Test func theLayoutOfTheText() {
     let view = ClusterView("a", "b", "c") {
       $0.stop(2)
