@@ -19,6 +19,10 @@ from runner.swift_tests import swift_tests
 SYSTEM_TAGS = {"root", "slow"}
 # The tests without timers run serially. Their slowest target has its own step, so that the tier uses two cores to its end.
 STORAGE_TESTS = "^StorageTests"
+# Takes over a minute. The gate checks the simulator's reach with the injected bugs.
+COVERAGE_TEST = "everyNamedStateIsReached"
+# Without the cache, each worker of each later part rewrites the assertions of all test files again.
+CACHE_BYTECODE = {"PYTHONDONTWRITEBYTECODE": ""}
 BENCHMARKS = ("switch", "compare", "compare_cluster", "failover", "library", "v2", "store", "backup", "real", "load", "handshakes",
               "recovery")
 LONG_FORM = {"MARTLET_LONG": "1"}
@@ -55,7 +59,7 @@ PARTS = {
     "default": [
         build,
         clients,
-        python_tests("default", build, clients, workers=4),
+        python_tests("default", build, clients, workers=4, variables=CACHE_BYTECODE),
         swift_tests("Swift tests without timers", RELEASE, build, without=SYSTEM_TAGS | {"timers"},
                     arguments=["--no-parallel", "--skip", STORAGE_TESTS]),
         swift_tests("Swift tests with timers", RELEASE, build, only={"timers"}, without=SYSTEM_TAGS),
@@ -65,7 +69,8 @@ PARTS = {
     "system": [
         tools,
         command("Swift format", "swift format lint --strict --recursive Package.swift Sources Tests"),
-        swift_tests("Swift tests of system", RELEASE, build, only=SYSTEM_TAGS, may_skip=False),
+        swift_tests("Swift tests of system", RELEASE, build, only=SYSTEM_TAGS, may_skip=False,
+                    arguments=["--skip", COVERAGE_TEST]),
         build_releases([LAST], tools),
         Step("compiler warnings", lambda _: find_warnings(ROOT), [build]),
         command("Python lint", "Tests/lint-python", tools),
@@ -74,7 +79,10 @@ PARTS = {
         command("documentation", "Tests/documentation", tools),
         command("models", "Tests/models/run", tools),
     ],
-    "exhaustive": [python_tests("exhaustive", tools)],
+    "exhaustive": [
+        python_tests("exhaustive", tools),
+        swift_tests("coverage of the simulator", RELEASE, build, may_skip=False, arguments=["--filter", COVERAGE_TEST]),
+    ],
     "etcd": [
         python_tests("etcd", tools),
         swift_tests("Swift client with all servers", RELEASE, tools, may_skip=False,

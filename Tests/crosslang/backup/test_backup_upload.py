@@ -182,6 +182,7 @@ def test_a_hung_target_delays_neither_clients_nor_the_stop(monkeypatch):
             assert "the-secret" not in member.whole_log()
 
 
+@pytest.mark.exhaustive
 def test_the_lag_outlasts_a_restart():
     is_over = threading.Event()
 

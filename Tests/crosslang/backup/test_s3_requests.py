@@ -73,6 +73,7 @@ def test_a_restore_waits_while_the_server_is_throttling(bucket):
         assert "after 2 attempts" in get({**relay.environment(), "AWS_MAX_ATTEMPTS": "2"})
 
 
+@pytest.mark.exhaustive
 def test_a_standby_lists_an_idle_bucket_rarely():
     bucket = MockBucket()
     with bucket.serve() as relay, S3Member(relay.environment(), f"--backup-url={URL}") as primary:

@@ -137,6 +137,7 @@ def test_a_rotation_waits_for_a_member_and_survives_kills(tmp_path):
         Operator(cluster).wait_until_healthy()
 
 
+@pytest.mark.exhaustive
 def test_a_read_replica_gets_its_certificates_from_a_voter():
     with ManagedCluster(1, init_flags=["--certificate-validity=20s"]) as cluster:
         token = cluster.invite("--read-replica")

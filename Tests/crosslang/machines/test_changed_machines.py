@@ -110,6 +110,7 @@ def test_a_host_with_only_ipv6(switch, flags):
     first.wait_for_members({"a": "six.test" if flags else "[fd00:1::1]", "b": "[fd00:1::2]"})
 
 
+@pytest.mark.exhaustive
 def test_machines_with_the_same_first_address(switch):
     first, second = switch.machine("a", "10.1.0.1/24"), switch.machine("b", "10.1.0.2/24")
     for machine in (first, second):

@@ -69,7 +69,7 @@ def test_a_range_outlasts_a_compaction(aged):
 
 
 # The smaller store has no index, so its compactions rewrite pages at once.
-@pytest.mark.parametrize("count", [15_000, 32_000])
+@pytest.mark.parametrize("count", [15_000, pytest.param(32_000, marks=pytest.mark.exhaustive)])
 def test_a_snapshot_outlasts_a_compaction(count):
     import rpc_pb2_grpc
     source, keys = random.Random(3), KEYS[:count]
@@ -87,6 +87,7 @@ def test_a_snapshot_outlasts_a_compaction(count):
         assert hashlib.sha256(content[:-32]).digest() == content[-32:]
 
 
+@pytest.mark.exhaustive
 def test_a_stalled_snapshot_does_not_accumulate_hidden_versions(aged):
     import rpc_pb2_grpc
     source = random.Random(5)

@@ -35,8 +35,7 @@ def cases() -> list:
     counts = {("martlet", kind): 2 for kind in KINDS} | {("martlet", "direct"): 10, ("etcd", "direct"): 4}
     if count := os.environ.get("MARTLET_SEED_COUNT"):
         return [(*case, offset) for case in counts for offset in range(int(count))]
-    in_gate = [("direct", 0), ("nginx", 1)]
-    return [pytest.param(*case, offset, marks=[] if (case[1], offset) in in_gate else [pytest.mark.exhaustive])
+    return [pytest.param(*case, offset, marks=[] if (case[1], offset) == ("direct", 0) else [pytest.mark.exhaustive])
             for case, count in counts.items() for offset in range(count)]
 
 

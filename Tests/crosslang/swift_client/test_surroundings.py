@@ -73,8 +73,7 @@ def test_nothing_is_lost_or_reloaded_without_a_fault(api, tmp_path, surroundings
 @pytest.mark.parametrize(("surroundings", "fault"), cases(
     [(kind, fault) for kind in (*KINDS, *FROM_GUIDE, "grpc-proxy to haproxy-tcp", "grpc-proxy to nginx-guide")
      if kind != "etcd-proxy" for fault in ("without peers", "hung")],
-    [("grpc-proxy", "without peers"), ("gateway", "without peers"), ("name", "hung"), ("haproxy-guide", "hung"),
-     ("nginx-guide", "without peers")]))
+    [("grpc-proxy", "without peers"), ("name", "hung"), ("haproxy-guide", "hung"), ("nginx-guide", "without peers")]))
 def test_a_client_leaves_a_member_that_stays_out(api, tmp_path, surroundings, fault):
     # This proxy keeps sending every third call to a hung member, so a watch resumes after a random number of timeouts.
     limit = PATIENCE_SECONDS if (surroundings, fault) == ("haproxy-h2", "hung") else RECOVERY_SECONDS
