@@ -43,20 +43,23 @@ struct AdministrationTests {
 
   @Test(arguments: ServerKind.available)
   func aSnapshotIsReadPieceByPiece(server: ServerKind) async throws {
-    try await server.withClient { client in
-      for number in 0..<20 { try await client.kv.put("k\(number)", bytes(100 << 10)) }
-      var byteCount: UInt64 = 0
-      var remaining: UInt64?
-      for try await piece in client.maintenance.snapshot() {
-        byteCount += UInt64(piece.bytes.count)
-        if let before = remaining { #expect(piece.remainingBytes <= before) }
-        remaining = piece.remainingBytes
+    // A snapshot has the state of one member, so the writes go through that member too.
+    try await server.run { address in
+      try await withClient([address]) { client in
+        for number in 0..<20 { try await client.kv.put("k\(number)", bytes(100 << 10)) }
+        var byteCount: UInt64 = 0
+        var remaining: UInt64?
+        for try await piece in client.maintenance.snapshot() {
+          byteCount += UInt64(piece.bytes.count)
+          if let before = remaining { #expect(piece.remainingBytes <= before) }
+          remaining = piece.remainingBytes
+        }
+        #expect(remaining == 0)
+        #expect(byteCount > 20 * 100 << 10)
+        // The client stays usable when a snapshot is given up halfway.
+        for try await _ in client.maintenance.snapshot() { break }
+        try await client.kv.put("after", "1")
       }
-      #expect(remaining == 0)
-      #expect(byteCount > 20 * 100 << 10)
-      // The client stays usable when a snapshot is given up halfway.
-      for try await _ in client.maintenance.snapshot() { break }
-      try await client.kv.put("after", "1")
     }
   }
 
