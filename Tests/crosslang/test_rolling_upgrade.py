@@ -130,9 +130,10 @@ def installed(member: Member) -> int:
     return sum(text.count(words) for words in ("the leader's snapshot is installed", "applied snapshot"))
 
 
-@pytest.mark.parametrize(("variable", "level"), [("MARTLET_0_5_0_BIN_DIR", 8), ("MARTLET_0_4_0_BIN_DIR", 7),
+@pytest.mark.parametrize(("variable", "level"), [("MARTLET_0_6_0_BIN_DIR", 8), ("MARTLET_0_5_0_BIN_DIR", 8),
+                                                 ("MARTLET_0_4_0_BIN_DIR", 7),
                                                  ("MARTLET_0_3_0_BIN_DIR", 6), (VARIABLE, 1)],
-                         ids=["0.5.0", "0.4.0", "0.3.0", "0.2.0"])
+                         ids=["0.6.0", "0.5.0", "0.4.0", "0.3.0", "0.2.0"])
 def test_rolling_upgrade(variable, level, api, tmp_path, monkeypatch):
     monkeypatch.setattr(ReplaceableMember, "programs", os.environ.get(variable) or pytest.skip(f"{variable} is not set"))
     monkeypatch.setattr(ReplaceableMember, "level", level)

@@ -16,6 +16,8 @@ def start(member: ManagedMember, version: str | None) -> ManagedMember:
 
 
 @pytest.mark.parametrize(("founder", "other"), [
+    pytest.param("0.6.0", None, marks=pytest.mark.release("0.6.0")),
+    pytest.param(None, "0.6.0", marks=pytest.mark.release("0.6.0")),
     pytest.param("0.5.0", None, marks=pytest.mark.release("0.5.0")),
     pytest.param(None, "0.5.0", marks=pytest.mark.release("0.5.0")),
     pytest.param("0.4.0", None, marks=pytest.mark.release("0.4.0")),

@@ -9,7 +9,7 @@ from harness import ROOT, Member, etcdctl
 from support.archives import extract
 
 
-@pytest.mark.parametrize("commit", ["2b4167a6", "d04ea583"])
+@pytest.mark.parametrize("commit", ["2b4167a6", "d04ea583", "1255ee0f"])
 @pytest.mark.parametrize("archive", ["encrypted-and-backup.tar.gz", "indexed.tar.gz"])
 def test_all_pairs_are_there(commit, archive, tmp_path):
     extract(ROOT / "Tests/released" / commit / archive, tmp_path)
