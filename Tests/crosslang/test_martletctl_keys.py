@@ -328,11 +328,10 @@ def test_files_that_people_write(store, tmp_path) -> None:
 
 
 @pytest.mark.parametrize("text,reason", [
-    ("", "is empty"), ("hello", "line 1: expected a list"), ('{"a": {"b": 1}}', 'the value of "a" is not a string'),
+    ("", "is empty"), ("hello", "line 1: expected a list"), ('{"a": [1]}', '"a" is a list'),
     ('{"a": "1", "a": "2"}', 'duplicate key "a"'), ('[{"key": "a", "value": "1"}', "unexpected EOF"),
     ('[{"key": "a"}]', "a value is missing"), ('[{"key": "a", "valeu": "1"}]', 'unknown field "valeu"'),
-    ('{"header":{"revision":1},"kvs":[]}', "this is the output of `get`"),
-    ('[{"key":"YQ==","create_revision":2,"value":"MQ=="}]', "this is the output of `get`"),
+    ('[{"key":"YQ==","create_revision":2,"value":"MQ=="}]', "--layout etcdctl"),
     ('{"key": "a", "value": "1"}', "must be in a list"), ('[{"key_base64": "?", "value": ""}]', "is not base64"),
     ('a: 1\nb: [', "line"), ("a: 1\nb:\n", 'line 2: "b" has no value'), ("a: &x 1\nb: *x\n", "line 2: aliases"),
     ('{"": "1"}', "a key is missing or empty"), ("a: 1\n\tb: 2\n", "line 2"), ("PK\x03\x04\x00", "line 1"),

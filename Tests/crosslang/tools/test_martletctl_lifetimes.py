@@ -91,7 +91,7 @@ def test_the_output_of_other_commands_is_not_imported(store, tmp_path):
     for text in [martletutl(*keys, "-w", "json").stdout,
                  martletutl(*keys, "-w", "json", "--keys-only").stdout,
                  martletutl(*keys, "-w", "fields").stdout, store("get", "a", "-w", "fields")]:
-        assert "only files written by `export`" in store.refused("import", stdin=text), text
+        assert "--layout" in store.refused("import", stdin=text), text
     assert store.all() == {"a": "1"}
     store("import", stdin="key: secret\nversion: 2\n")
     assert store.all() == {"a": "1", "key": "secret", "version": "2"}

@@ -1,31 +1,71 @@
-import MartletBase
 import MartletJSON
 import MartletYAML
 
-/// Reads keys from a file in JSON or YAML: a list of items with `key` and `value`, as `export` writes it, or an
-/// object with the keys as names.
+/// Reads keys from a file in JSON or YAML: a list of items as `export` writes it, or one of the `ImportOptions.Layout`s.
 package struct EntryReader {
+  private enum Place {
+    case top
+    case items(isInResponse: Bool)
+    /// Among the fields of a response of etcdctl.
+    case response
+    case leaves(LeafReader)
+  }
+
   private let file: TextFile
   private let events: any TextEventReader
-  private enum Place {
-    case top, list, map
-  }
+  private let options: ImportOptions
+  /// Nil takes a list for an export, and an object as nested.
+  private let layout: ImportOptions.Layout?
   private var place = Place.top
+  /// Whether all of etcdctl's keys have lacked a value; nil before the first.
+  private var lacksValues: Bool?
   /// Whether there was anything but blanks and comments.
   package private(set) var hasContent = false
-  /// The name before this one in an object with keys.
-  private var lastName: [UInt8] = []
+  /// The number of Consul's keys with flags, which etcd's keys do not have.
+  package private(set) var flaggedCount = 0
 
   /// Reads the file from its beginning.
-  package init(_ file: TextFile) throws {
+  package init(_ file: TextFile, _ options: ImportOptions) throws {
     self.file = file
+    self.options = options
+    // The reading itself reports a syntax error, with its line.
+    layout = options.layout ?? (try? Self.foreignLayout(of: Self.events(of: file)))
+    events = try Self.events(of: file)
+  }
+
+  private static func events(of file: TextFile) throws -> any TextEventReader {
     try file.rewind()
-    let isJSON = try Self.isJSON(file)
+    let isJSON = try isJSON(file)
     try file.rewind()
-    events =
-      isJSON
+    return isJSON
       ? JSONStreamReader(stringBytesMax: KeyEntry.valueBytesMax, input: file.next)
       : YAMLParser(input: file.next)
+  }
+
+  /// Recognizes the files of Consul and etcdctl by their first fields, in any order.
+  private static func foreignLayout(of events: any TextEventReader) throws -> ImportOptions.Layout?
+  {
+    /// Reads an object of scalars up to the field.
+    func hasField(_ wanted: String) throws -> Bool {
+      guard try events.next() == .objectStart else { return false }
+      while let name = try events.nextField() {
+        if name == wanted { return true }
+        _ = try events.nextScalar(of: name)
+      }
+      return false
+    }
+    let first: JSONEvent? = try events.next()
+    if first == .arrayStart { return try hasField("flags") ? .consul : nil }
+    guard first == .objectStart else { return nil }
+    while let name = try events.nextField() {
+      switch name {
+      case "header": if try hasField("cluster_id") { return .etcdctl }
+      case "kvs": return try events.next() == .arrayStart ? .etcdctl : nil
+      case "count", "more": _ = try events.nextScalar(of: name)
+      default: return nil
+      }
+    }
+    return nil
   }
 
   /// Whether the first character is a bracket. YAML that begins so is JSON, but for rare exceptions.
@@ -45,7 +85,10 @@ package struct EntryReader {
       InputError(.content, "\(file.name), line \(line): \(reason)")
     }
     do {
-      return try read()
+      guard var entry = try read() else { return nil }
+      guard !entry.key.isEmpty else { throw TextDefect(reason: "a key is missing or empty") }
+      entry.key.insert(contentsOf: options.prefix, at: 0)
+      return entry
     } catch let error as TextDefect {
       throw failure(error.reason, line: events.line)
     } catch let error as JSONSyntaxError {
@@ -56,99 +99,90 @@ package struct EntryReader {
   }
 
   private mutating func read() throws -> KeyEntry? {
-    while let event = try events.next() {
-      hasContent = true
-      switch (place, event) {
-      case (.top, .arrayStart): place = .list
-      case (.top, .objectStart): place = .map
-      case (.top, .null), (.list, .arrayEnd), (.map, .objectEnd): place = .top
-      case (.list, .objectStart): return try checked(item())
-      case (.map, .scalar(let key)):
-        let entry = KeyEntry(key: key, value: try value(of: key))
-        try checkIsNoRecord(next: key)
-        lastName = key
-        return try checked(entry)
-      default: throw TextDefect(reason: "expected a list of keys or an object with keys")
-      }
-    }
-    return nil
-  }
-
-  /// Throws when the names of an object are the fields of one key-value pair, and not keys.
-  private func checkIsNoRecord(next name: [UInt8]) throws {
-    guard Self.keyFields.contains(lastName) else { return }
-    switch String(decoding: name, as: UTF8.self) {
-    case "value", "value" + JSONValue.binarySuffix:
-      throw TextDefect(reason: "an item with `key` and `value` must be in a list")
-    case "create_revision", "CreateRevision":
-      throw TextDefect(
-        reason:
-          "this is the output of `get` or `martletutl db keys`; only files written by `export` can be imported"
-      )
-    default: break
-    }
-  }
-
-  private static let keyFields = ["key", "key" + JSONValue.binarySuffix, "Key"].map {
-    Array($0.utf8)
-  }
-
-  private func checked(_ entry: KeyEntry) throws -> KeyEntry {
-    guard !entry.key.isEmpty else { throw TextDefect(reason: "a key is missing or empty") }
-    return entry
-  }
-
-  /// The value after a name.
-  private func value(of name: [UInt8]) throws -> [UInt8] {
-    // Quoting takes long, and is needed for messages only.
-    func shown() -> String { KeyText.quoted(name) }
-    switch try events.next() {
-    case .scalar(let value): return value
-    case .null: throw TextDefect(reason: "\(shown()) has no value; write an empty value as \"\"")
-    default:
-      // This is how the output of other commands begins.
-      let isResponse = [Array("header".utf8), Array("kvs".utf8)].contains(name)
-      throw TextDefect(
-        reason: isResponse
-          ? "this is the output of `get`; only files written by `export` can be imported"
-          : "the value of \(shown()) is not a string; enclose it in quotes"
-      )
-    }
-  }
-
-  private func item() throws -> KeyEntry {
-    var entry = KeyEntry()
-    var given: Set<String> = []
-    while let event = try events.next(), event != .objectEnd {
-      guard case .scalar(let bytes) = event else {
-        throw TextDefect(reason: "a field name is missing")
-      }
-      let name = String(decoding: bytes, as: UTF8.self)
-      let value = try value(of: bytes)
-      let isBinary = name.hasSuffix(JSONValue.binarySuffix)
-      let field = isBinary ? String(name.dropLast(JSONValue.binarySuffix.count)) : name
-      guard given.insert(field).inserted else {
-        throw TextDefect(reason: "duplicate field \(field)")
-      }
-      let content = isBinary ? Base64.decode(value) : value
-      guard let content else { throw TextDefect(reason: "\(name) is not base64") }
-      switch field {
-      case "key": entry.key = content
-      case "value": entry.value = content
-      case "lease" where !isBinary: entry.lease = String(decoding: content, as: UTF8.self)
-      case "ttl" where !isBinary:
-        entry.ttl = Int64(String(decoding: content, as: UTF8.self))
-        guard let ttl = entry.ttl, ttl > 0 else {
-          throw TextDefect(reason: "ttl must be a positive number of seconds")
+    while true {
+      switch place {
+      case .top:
+        guard let event = try events.next() else {
+          try checkValues()
+          return nil
         }
-      case "create_revision", "mod_revision", "version":
-        throw TextDefect(
-          reason: "this is the output of `get`; only files written by `export` can be imported"
-        )
-      default: throw TextDefect(reason: "unknown field \(name.debugDescription)")
+        hasContent = true
+        place = try place(after: event)
+      case .items(let isInResponse):
+        switch try events.next() {
+        case .objectStart: if let entry = try item() { return entry }
+        case .arrayEnd: place = isInResponse ? .response : .top
+        default: throw Self.noKeys
+        }
+      case .response: try readResponseField()
+      case .leaves(var leaves):
+        place = .top
+        guard let entry = try leaves.next() else { continue }
+        place = .leaves(leaves)
+        return entry
       }
     }
-    guard given.contains("value") else { throw TextDefect(reason: "a value is missing") }
-    return entry
+  }
+
+  private static let noKeys = TextDefect(reason: "expected a list of keys or an object with keys")
+
+  private func place(after event: JSONEvent) throws(TextDefect) -> Place {
+    switch (event, layout) {
+    case (.null, _): return .top
+    case (.arrayStart, .nested): return .leaves(LeafReader(events, isList: true, options))
+    case (.arrayStart, _): return .items(isInResponse: false)
+    case (.objectStart, .etcdctl): return .response
+    case (.objectStart, .consul): throw TextDefect(reason: "Consul's export is a list")
+    case (.objectStart, _): return .leaves(LeafReader(events, isList: false, options))
+    default: throw Self.noKeys
+    }
+  }
+
+  private mutating func readResponseField() throws {
+    guard let name = try events.nextField() else {
+      place = .top
+      return
+    }
+    switch (name, try events.next()) {
+    case ("kvs", .arrayStart): place = .items(isInResponse: true)
+    case ("header", .objectStart):
+      while let field = try events.nextField() { _ = try events.nextScalar(of: field) }
+    case ("count", .scalar), ("more", .scalar): break
+    default:
+      throw TextDefect(
+        reason: "the output of `etcdctl get` has no such field \(name.debugDescription); for one "
+          + "key per leaf, add --layout nested"
+      )
+    }
+  }
+
+  /// Nil if the key is skipped.
+  private mutating func item() throws -> KeyEntry? {
+    switch layout {
+    case .consul:
+      let item = try KeyItem(events, known: KeyItem.consulFields)
+      if item.isNonzero("flags") { flaggedCount += 1 }
+      return try item.consulEntry()
+    case .etcdctl:
+      let item = try KeyItem(events, known: KeyItem.etcdctlFields)
+      let entry: KeyEntry = try item.etcdctlEntry()
+      lacksValues = lacksValues != false && entry.value.isEmpty
+      guard item.isNonzero("lease"), options.leased != .permanent else { return entry }
+      guard options.leased == nil else { return nil }
+      throw TextDefect(
+        reason: "\(KeyText.quoted(entry.key)) has a lease, whose TTL is not in the file; add "
+          + "--leased skip or --leased permanent"
+      )
+    case .nested, nil: return try KeyItem(events, known: KeyItem.exportFields).exportEntry()
+    }
+  }
+
+  /// The output of `get --keys-only` would erase the values of its keys.
+  private func checkValues() throws(TextDefect) {
+    guard lacksValues == true, options.layout == nil else { return }
+    throw TextDefect(
+      reason: "no key has a value, as with `get --keys-only`; to import empty values, add "
+        + "--layout etcdctl"
+    )
   }
 }

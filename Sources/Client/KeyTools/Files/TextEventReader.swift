@@ -40,3 +40,33 @@ extension YAMLParser: TextEventReader {
     return nil
   }
 }
+
+extension TextEventReader {
+  /// The next name in an object; nil at its end.
+  func nextName() throws -> [UInt8]? {
+    switch try next() {
+    case .scalar(let name): return name
+    case .objectEnd, nil: return nil
+    default: throw TextDefect(reason: "a field name is missing")
+    }
+  }
+
+  func nextField() throws -> String? {
+    try nextName().map { String(decoding: $0, as: UTF8.self) }
+  }
+
+  /// The value of the field `name`.
+  func nextScalar(of name: String) throws -> [UInt8] {
+    switch try next() {
+    case .scalar(let value): return value
+    case .null:
+      throw TextDefect(
+        reason: "\(name.debugDescription) has no value; write an empty value as \"\""
+      )
+    default:
+      throw TextDefect(
+        reason: "the value of \(name.debugDescription) is not a string; enclose it in quotes"
+      )
+    }
+  }
+}

@@ -34,7 +34,30 @@ enum FileCommands {
       path: ["import"],
       usage: "[options] [file]",
       summary: "Import keys and values in JSON or YAML from a file or standard input",
-      flags: [Flag("dry-run", .bool, "", "Show the changes without applying them")],
+      flags: [
+        Flag("dry-run", .bool, "", "Show the changes without applying them"),
+        Flag("key-prefix", .string, "", "Text to put before every key of the file"),
+        Flag(
+          "layout",
+          "Layout of a file that is not an export: etcdctl, consul or nested; detected by default",
+          values: .words(ImportOptions.Layout.allCases.map(\.rawValue))
+        ),
+        Flag(
+          "leased",
+          "Keys with a lease in etcdctl's output: skip, or permanent to import them without it",
+          values: .words(ImportOptions.Leased.allCases.map(\.rawValue))
+        ),
+        Flag(
+          "lists",
+          "Lists in a nested file: index for one key per item, or comma for one key",
+          values: .words(ImportOptions.Lists.allCases.map(\.rawValue))
+        ),
+        Flag(
+          "nulls",
+          "Null values in a nested file: skip or empty",
+          values: .words(ImportOptions.Nulls.allCases.map(\.rawValue))
+        ),
+      ],
       formats: .lists,
       takesFiles: true,
       run: importFile
@@ -113,10 +136,11 @@ enum FileCommands {
     guard invocation.arguments.count <= 1 else {
       throw Failure.badArguments("import takes at most one file")
     }
+    let options: ImportOptions = try importOptions(invocation.flags)
     let path = invocation.arguments.first
     let file = try TextFile(path == "-" ? nil : path)
     // Nothing is written before the whole file has been read once.
-    let total = try check(file)
+    let total = try check(file, options)
     let isDryRun = invocation.flags.bool("dry-run")
     let changes = ChangeText(printer: invocation.printer, usesColour: Streams.usesColour)
     try await invocation.withKeys { connection in
@@ -125,10 +149,10 @@ enum FileCommands {
         let isBarWanted = invocation.showsProgress && !isDryRun
         try await LongWork.run("importing", isWanted: isBarWanted) { work in
           guard isDryRun else {
-            return try await apply(file, &run, of: total, work) { _ in }
+            return try await apply(EntryReader(file, options), &run, of: total, work) { _ in }
           }
           try await ListPrinter.print(invocation.format) { list in
-            try await apply(file, &run, of: total, work) { change in
+            try await apply(EntryReader(file, options), &run, of: total, work) { change in
               try list.add(ChangeText.json(change), lines: changes.lines(change))
             }
           }
@@ -155,9 +179,27 @@ enum FileCommands {
     }
   }
 
+  private static func importOptions(_ flags: FlagValues) throws -> ImportOptions {
+    func choice<Choice: RawRepresentable<String> & CaseIterable>(_ name: String) throws -> Choice? {
+      guard !flags[name].isEmpty else { return nil }
+      if let chosen = Choice(rawValue: flags[name]) { return chosen }
+      let words: String = Choice.allCases.map(\.rawValue).joined(separator: " or ")
+      throw Failure.badArguments(
+        "unknown --\(name) \(GoText.quoted(flags[name])), expecting \(words)"
+      )
+    }
+    var options = ImportOptions()
+    options.layout = try choice("layout")
+    options.leased = try choice("leased")
+    options.lists = try choice("lists")
+    options.nulls = try choice("nulls")
+    options.prefix = Array(flags["key-prefix"].utf8)
+    return options
+  }
+
   /// Reads the whole file. Returns how many keys it has. Throws when it is damaged or has a key twice.
-  private static func check(_ file: TextFile) throws -> Int {
-    var entries = try EntryReader(file)
+  private static func check(_ file: TextFile, _ options: ImportOptions) throws -> Int {
+    var entries = try EntryReader(file, options)
     // Hashes take less memory than the keys, and a collision of 64-bit hashes is negligibly rare.
     var seen: Set<Int> = []
     while let entry = try entries.next() {
@@ -167,17 +209,20 @@ enum FileCommands {
       }
     }
     guard entries.hasContent else { throw Failure(.invalidInput, "\(file.name) is empty") }
+    if entries.flaggedCount > 0 {
+      Streams.warn("Warning: \(entries.flaggedCount) keys are imported without their Consul flags")
+    }
     return seen.count
   }
 
   private static func apply(
-    _ file: TextFile,
+    _ reader: EntryReader,
     _ run: inout KeyImport,
     of total: Int,
     _ work: LongWork,
     _ report: (KeyImport.Change) throws -> Void
   ) async throws {
-    var entries = try EntryReader(file)
+    var entries: EntryReader = reader
     var batch: [KeyEntry] = []
     var bytes = 0
     while let entry = try entries.next() {
