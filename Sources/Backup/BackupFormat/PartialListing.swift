@@ -87,9 +87,13 @@ extension PartialListing {
     var candidates = Array(listings.indices)
     var cause = "\(source.location) has \(listings.count) histories"
     if let limit, listings.count > 1 {
-      candidates = try candidates.filter { try listings[$0].mayContain(limit) }
-      cause +=
-        ", and \(limit) \(candidates.isEmpty ? "is in none" : "could be in \(candidates.count)") of them"
+      let begun: [Int] = candidates.filter {
+        listings[$0].catalog.span?.first.isAtOrBefore(limit) == true
+      }
+      candidates = try begun.filter { try listings[$0].reaches(limit) }
+      cause += ", and \(limit) is in \(candidates.isEmpty ? "none" : "\(candidates.count)") of them"
+      // A time after the end can still mean the last state, because an idle cluster rarely uploads.
+      if case .time = limit, candidates.isEmpty { candidates = begun }
     }
     guard candidates.count == 1 else {
       for place in listings.indices {
@@ -103,11 +107,12 @@ extension PartialListing {
     return (selected, listings.count > 1)
   }
 
-  /// A history that has ended could still be meant by a later time, because an idle cluster rarely uploads.
-  private mutating func mayContain(_ limit: ReplayLimit) throws -> Bool {
-    guard let span = catalog.span, span.first.isAtOrBefore(limit) else { return false }
-    guard case .revision(let revision) = limit, revision > span.last.revision else { return true }
+  /// Whether the history continues at least to `limit`.
+  private mutating func reaches(_ limit: ReplayLimit) throws -> Bool {
+    if catalog.span?.last.completes(limit) == true { return true }
     try addNewest()
-    return revision <= (catalog.span ?? span).last.revision
+    guard let last = catalog.span?.last else { return false }
+    if case .time(let time) = limit { return time <= last.time }
+    return last.completes(limit)
   }
 }

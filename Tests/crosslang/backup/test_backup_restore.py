@@ -139,7 +139,8 @@ def test_three_members_restore_the_end_and_begin_a_new_history(recorded, tmp_pat
     old, new = json.loads(backup("list", f"--from={copy.url}", "-w", "json").stdout)["histories"]
     error = refused(copy.url, tmp_path)
     assert "2 histories" in error and f"--from {old['url']}" in error and f"--from {new['url']}" in error
-    assert "could be in 2" in refused(copy.url, tmp_path, f"--at={new['windows'][0]['last']['time']}")
+    assert backup("get", "new", f"--from={copy.url}", f"--at={new['windows'][0]['last']['time']}").stdout == "new\ncluster\n"
+    assert "is in none of them" in refused(copy.url, tmp_path, "--at=0s")
     assert backup("get", "new", f"--from={new['url']}").stdout == "new\ncluster\n"
     assert backup("get", "last", f"--from={copy.url}", f"--rev={recorded.last}").stdout == "last\none\n"
     assert backup("verify", f"--from={copy.url}").stdout.count("verified") == 2

@@ -130,7 +130,7 @@ enum UndoBackup {
     )
   }
 
-  /// The URL of the cluster's own history, if `time` could be in that and in another one.
+  /// The URL of the cluster's own history, if that and another one begin before `time`.
   private static func ownHistory(
     under backup: OfflineTool.Backup,
     at time: Timestamp,
@@ -147,7 +147,7 @@ enum UndoBackup {
       return nil
     }
     Streams.warn(
-      "The time could be in \(candidates.count) histories; reading this cluster's own, \(own.url)"
+      "\(candidates.count) histories begin before that time; reading this cluster's own, \(own.url)"
     )
     return own.url
   }
