@@ -119,8 +119,16 @@ package struct MemberSetup {
     }
     settings.set(command.savedValues)
     let (name, url) = (saved.values["name"] ?? "", try saved.peerURL())
+    // Another name usually means that the command was meant for another directory.
+    guard settings.values["name"] == name else {
+      throw SetupError(
+        "\(directory) already holds member \(name), and a member keeps its name. Restart it with "
+          + "--name \(name). To get a member with another name, join it with another --data-dir, "
+          + "and then run `martletctl member remove \(name)`."
+      )
+    }
     // A member that has never started can find itself in the cluster only by its peer URL.
-    guard settings.values["name"] == name, try saved.hasData || settings.peerURL() == url else {
+    guard try saved.hasData || settings.peerURL() == url else {
       throw SetupError(
         "\(directory) already holds member \(name) with the peer URL \(url). Restart it with "
           + "`martlet --data-dir \(directory)`, or give another --data-dir."

@@ -5,6 +5,7 @@ import MartletEvents
 import MartletPod
 import MartletRepair
 import MartletServer
+import MartletSockets
 
 /// Runs a member of a cluster as a process, until a signal or a failure ends it.
 enum ServerProcess {
@@ -31,6 +32,7 @@ enum ServerProcess {
       return await run(prepared.configuration, process, summary: prepared.summary)
     } catch {
       printError("martlet: \(error)")
+      if error is ListenFailure { printError(Greeting.listeningAdvice(isManaged: true)) }
       return (error as? ConfigurationError)?.exitCode ?? 1
     }
   }

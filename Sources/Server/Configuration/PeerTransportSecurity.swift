@@ -85,6 +85,7 @@ extension ServerConfiguration {
     dialing.authoritiesFile = tls.trustedCAFile
     dialing.allowedCommonName = tls.allowedCommonName
     dialing.allowedHostNames = tls.allowedHostNames
+    dialing.names.canOmitTLS = managed == nil
     if managed != nil { dialing.applicationProtocols.append(ServerTLS.managedProtocol) }
     let hasOwn = !tls.clientCertificateFile.isEmpty
     dialing.certificateFile = hasOwn ? tls.clientCertificateFile : tls.certificateFile

@@ -375,6 +375,26 @@ def test_directories_with_data_are_left_unchanged(founder):
     assert "already exists" in member.fails()
 
 
+def test_a_second_member_on_one_machine_is_told_the_flags_for_its_ports():
+    with ManagedCluster(1) as cluster:
+        for token in (None, cluster.invite()):
+            second = cluster.member("b", token)
+            second.port = cluster.members[0].port
+            assert "--client-port and --peer-port" in second.fails()
+
+
+def test_a_peer_port_without_tls_gets_no_advice_to_use_http():
+    with ManagedCluster(2) as cluster:
+        first, second = cluster.members
+        second.kill()
+        # As during a join, when the new member proves its address.
+        with socket.create_server(("127.0.0.1", second.peer_port)) as listener:
+            listener.settimeout(60)
+            for _ in range(4):
+                listener.accept()[0].close()
+        assert "use http://" not in first.whole_log()
+
+
 def test_the_directory_of_another_member():
     with ManagedCluster(2) as cluster:
         first, second = cluster.members
@@ -383,7 +403,7 @@ def test_the_directory_of_another_member():
         first.stop()
         second.stop()
         before = files_in(first.data), files_in(second.data)
-        assert "already holds member a" in first.fails("--name=z")
+        assert "already holds member a, and a member keeps its name" in first.fails("--name=z")
         for member, words in [(first, ["join", token]), (second, ["join", token]), (second, ["init"])]:
             assert f"already holds member {member.name}" in member.fails(
                 command=[martlet_binary(), *words, f"--data-dir={member.data}"])

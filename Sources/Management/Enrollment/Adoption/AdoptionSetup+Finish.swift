@@ -42,6 +42,7 @@ extension AdoptionSetup {
     var dialing = ClientTLSSettings()
     dialing.authoritiesFile = files.peerAuthority.certificate
     (dialing.certificateFile, dialing.keyFile) = (files.peer.certificate, files.peer.key)
+    dialing.names.canOmitTLS = false
     dialing.applicationProtocols.append(ServerTLS.managedProtocol)
     let logger = Logger(label: "martlet") { _ in SwiftLogNoOpLogHandler() }
     let tls = try ReloadingClientTLS(dialing, logger: logger)
