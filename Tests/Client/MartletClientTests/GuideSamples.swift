@@ -53,6 +53,7 @@ struct GuideSamples {
 
     let shop = try await client.list(stock)
     for entry in shop.entries { print("\(entry.name) = \(entry.value)") }
+    for entry in shop.invalid { print(entry.error.message) }
 
     // Read at an earlier revision.
     let before = RangeOptions(revision: shop.revision - 1)

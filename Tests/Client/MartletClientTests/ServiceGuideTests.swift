@@ -11,9 +11,12 @@ struct ServiceGuideTests {
   func theProgramsRun(server: ServerKind) async throws {
     try await server.withClient { client in
       var lines: [String] = []
-      for program in [typed, cache, services] { try await program(client) { lines.append($0) } }
+      for program in [typed, foreign, cache, services] {
+        try await program(client) { lines.append($0) }
+      }
       let expected = [
-        "hello", "1 done", "new job 1", "cannot decode 2", "1 is gone", "5 uploads", "uploads is 5",
+        "hello", "1 done", "new job 1", "1 is gone", "cannot decode 2",
+        "7 until 2027-01-02T10:15:30Z", "5 uploads", "uploads is 5",
         "led by host-1", "10.0.0.7:80",
       ]
       #expect(lines == expected)
@@ -38,9 +41,8 @@ struct ServiceGuideTests {
 
     let watch = try await client.watch(jobs)
     try await client.put(jobs["1"], Job(command: "report", due: .now))
-    try await client.put("jobs/2", "not JSON")
 
-    for job in try await client.list(jobs).entries {
+    for job in try await client.entries(jobs) {
       let take = try Transaction()
         .if(.isUnchanged(job))
         .then(.delete(jobs[job.name]), .put(banner, job.value.command))
@@ -51,12 +53,29 @@ struct ServiceGuideTests {
     }
     print("\(try await client.get(doneCount) ?? 0) done")
 
+    try await client.put("jobs/2", "not JSON")
     for try await change in watch.prefix(3) {
       switch change {
       case .put(let job): print("new job \(job.name)")
       case .delete(let name, _): print("\(name) is gone")
       case .invalid(let entry): print("cannot decode \(entry.name)")
       }
+    }
+    // end
+  }
+
+  func foreign(_ client: Client, _ print: (String) -> Void) async throws {
+    // begin
+    struct Session: Codable {
+      var userID: Int
+      var expires: Date
+    }
+    let coder = PortableJSONCoder(dates: .unixSeconds, keys: .snakeCase)
+    let sessions = TypedPrefix<Session>("sessions/", coder: coder)
+
+    try await client.put("sessions/a", #"{"user_id": 7, "expires": 1798884930}"#)
+    for session in try await client.entries(sessions) {
+      print("\(session.value.userID) until \(session.value.expires.formatted(.iso8601))")
     }
     // end
   }

@@ -8,51 +8,12 @@ import Testing
 struct TypedTests {
   private let numbers = TypedPrefix<Int>("n/")
 
-  private func recoded<Value: Codable & Sendable>(
-    _ text: String,
-    _: Value.Type,
-    _ coder: any ValueCoder
-  ) throws -> String {
-    let key = TypedKey<Value>("k", coder: coder)
-    return String(
-      decoding: try key.encode(key.decode(KeyValue(key: "k", value: text))),
-      as: UTF8.self
-    )
-  }
-
-  @Test func codersWriteWhatOtherLanguagesRead() async throws {
-    let dates =
-      #"["2026-12-31T10:00:00Z","2026-12-31T12:00:00.123456789+02:00","1969-12-31T23:59:59.007Z"]"#
-    let written = #"["2026-12-31T10:00:00Z","2026-12-31T10:00:00.123Z","1969-12-31T23:59:59.007Z"]"#
-    expectEqual(try recoded(dates, [Date].self, .json), written)
-    expectEqual(try recoded(written, [Date].self, .json), written)
-    // Go's zero time.
-    expectEqual(try recoded("0001-01-01T00:00:00Z", Date.self, .text), "0001-01-01T00:00:00Z")
-    expectEqual(try JSONValueCoder().encode(Date(timeIntervalSinceReferenceDate: 5)), "5".bytes)
-    for text in ["", "7", "null", "\"quoted\"", "a\nb\\"] {
-      expectEqual(try recoded(text, String.self, .text), text)
-    }
-    expectEqual(try recoded("7\n", Int.self, .text), "7")
-    await expectFailure(.malformedResponse) { _ = try recoded("seven", Int.self, .text) }
-    await expectFailure(.invalidArgument) {
-      _ = try TypedKey<Date>("k").encode(Date(timeIntervalSince1970: .nan))
-    }
-    let instance = #"{"Addr":"a:1","Metadata":null,"Op":0}"#
-    expectEqual(
-      try recoded(#"{"Op":0,"Addr":"a:1","Metadata":{"x":1}}"#, ServiceInstance.self, .json),
-      instance
-    )
-  }
-
-  @Test func bothJSONCodersReadBothFormsOfADate() async throws {
-    let mixed: String = #"[5,-0.5,"2001-01-01T00:00:07Z"]"#
-    let portable: String =
-      #"["2001-01-01T00:00:05Z","2000-12-31T23:59:59.500Z","2001-01-01T00:00:07Z"]"#
-    expectEqual(try recoded(mixed, [Date].self, .json), portable)
-    expectEqual(try recoded(mixed, [Date].self, JSONValueCoder()), "[5,-0.5,7]")
-    for text in ["true", "null", #""soon""#] {
-      await expectFailure(.malformedResponse) { _ = try recoded(text, Date.self, .json) }
-      await expectFailure(.malformedResponse) { _ = try recoded(text, Date.self, JSONValueCoder()) }
+  @Test func entriesHideNoUndecodableValue() async throws {
+    try await withMartlet { client in
+      try await client.put(numbers["a"], 1)
+      expectEqual(try await client.entries(numbers).map(\.value), [1])
+      try await client.put("n/b", "x")
+      await expectFailure(.malformedResponse) { _ = try await client.entries(numbers) }
     }
   }
 

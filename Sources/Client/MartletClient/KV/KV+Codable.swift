@@ -1,9 +1,3 @@
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// Turns values into bytes and back, for the calls that take and give `Codable` values.
 ///
 /// The default is `PortableJSONCoder` for typed keys, and `JSONValueCoder` elsewhere.
@@ -29,13 +23,11 @@ public struct JSONValueCoder: ValueCoder {
   public init() {}
 
   public func encode(_ value: some Encodable) throws -> [UInt8] {
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    return Array(try encoder.encode(value))
+    try PortableJSONCoder(dates: .secondsSince2001).encode(value)
   }
 
   public func decode<Value: Decodable>(_ type: Value.Type, from bytes: [UInt8]) throws -> Value {
-    try PortableJSONCoder().decode(type, from: bytes)
+    try PortableJSONCoder(dates: .secondsSince2001).decode(type, from: bytes)
   }
 }
 
@@ -74,7 +66,8 @@ extension KeyValue {
     do {
       return try coder.decode(type, from: value)
     } catch {
-      let text = "the value of \(keyText) cannot be decoded as \(type): \(error)"
+      let cause: String = (error as? DecodingError)?.explanation ?? "\(error)"
+      let text = "the value of \(keyText) cannot be decoded as \(type): \(cause)"
       throw ClientError.malformed(text).with(.notDone)
     }
   }

@@ -16,6 +16,17 @@ extension KeyValueStore {
     return TypedEntry(name: "", value: try key.decode(keyValue), keyValue: keyValue)
   }
 
+  /// All values of a prefix at one revision, in the order of their keys. Throws `malformedResponse` for the first that
+  /// cannot be decoded, and the errors of ``list(_:_:)``.
+  public func entries<Value>(
+    _ prefix: TypedPrefix<Value>,
+    _ options: RangeOptions = RangeOptions()
+  ) async throws(ClientError) -> [TypedEntry<Value>] {
+    let snapshot: TypedSnapshot<Value> = try await list(prefix, options)
+    if let invalid = snapshot.invalid.first { throw invalid.error }
+    return snapshot.entries
+  }
+
   /// All values of a prefix at one revision, read in pages. Those that cannot be decoded are in ``TypedSnapshot/invalid``.
   /// Throws `invalidArgument` for a sort order, and `compacted` if the revision is compacted between two pages.
   public func list<Value>(

@@ -6,46 +6,48 @@ import Foundation
 
 /// JSON as other languages expect it, and the default of typed keys: dates in ISO 8601, data in base64, and sorted keys.
 ///
-/// Dates are written in UTC, rounded to milliseconds. They are read with any offset, with or without a fraction. A
-/// number is read as ``JSONValueCoder`` writes it: as seconds since 2001, not as Unix time.
+///     let jobs = TypedPrefix<Job>("jobs/", coder: .json(dates: .unixSeconds, keys: .snakeCase))
+///
+/// It never guesses: a date in another form than `dates` is an error, which names the option that would read it.
 public struct PortableJSONCoder: ValueCoder {
-  private static let fractional = Date.ISO8601FormatStyle(includingFractionalSeconds: true)
-  /// The years 1 to 9999, in seconds since 1970.
-  private static let years: ClosedRange<Double> = -62_135_769_600...253_402_300_799
+  /// How the names of properties are spelled in JSON. The keys of dictionaries stay as they are.
+  public struct KeyFormat: Hashable, Sendable {
+    private let isSnakeCase: Bool
 
-  public init() {}
+    /// As in Swift, or in the type's `CodingKeys`.
+    public static let unchanged = KeyFormat(isSnakeCase: false)
+    /// `created_at` for `createdAt`, and `user_id` for `userID`.
+    public static let snakeCase = KeyFormat(isSnakeCase: true)
+  }
+
+  public let dates: DateFormat
+  public let keys: KeyFormat
+
+  public init() {
+    self.init(dates: .iso8601, keys: .unchanged)
+  }
+
+  public init(dates: DateFormat = .iso8601, keys: KeyFormat = .unchanged) {
+    self.dates = dates
+    self.keys = keys
+  }
 
   public func encode(_ value: some Encodable) throws -> [UInt8] {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    encoder.dateEncodingStrategy = .custom { date, encoder in
-      try Self.text(of: date).encode(to: encoder)
+    encoder.dateEncodingStrategy = .custom { [dates] in try dates.encode($0, to: $1) }
+    if keys == .snakeCase {
+      encoder.keyEncodingStrategy = .custom { FieldName($0.last?.stringValue ?? "").snakeCased }
     }
     return Array(try encoder.encode(value))
   }
 
   public func decode<Value: Decodable>(_ type: Value.Type, from bytes: [UInt8]) throws -> Value {
     let decoder = JSONDecoder()
-    decoder.dateDecodingStrategy = .custom { decoder in
-      guard let text: String = try? String(from: decoder) else { return try Date(from: decoder) }
-      return try (text.contains(".") ? Self.fractional : .iso8601).parse(text)
-    }
-    return try decoder.decode(type, from: Data(bytes))
-  }
-
-  /// Foundation truncates the fraction, so that a date could lose a millisecond each time it is read and written.
-  private static func text(of date: Date) throws(EncodingError) -> String {
-    guard years.contains(date.timeIntervalSince1970) else {
-      throw .invalidValue(
-        date.timeIntervalSince1970,
-        .init(codingPath: [], debugDescription: "A date must be in the years 1 to 9999.")
-      )
-    }
-    let milliseconds = (date.timeIntervalSince1970 * 1000).rounded()
-    let seconds = (milliseconds / 1000).rounded(.down)
-    let whole = Date(timeIntervalSince1970: seconds).formatted(.iso8601)
-    let fraction = Int(milliseconds - seconds * 1000)
-    return fraction == 0 ? whole : "\(whole.dropLast()).\(String(1000 + fraction).dropFirst())Z"
+    decoder.dateDecodingStrategy = .custom { [dates] in try dates.decode(from: $0) }
+    // Foundation alone is faster, but its errors say less.
+    if keys == .unchanged, let value = try? decoder.decode(type, from: Data(bytes)) { return value }
+    return try FieldDecoder.decode(type, from: Data(bytes), keys: keys, with: decoder)
   }
 }
 
@@ -79,6 +81,14 @@ public struct TextValueCoder: ValueCoder {
 extension ValueCoder where Self == PortableJSONCoder {
   /// See ``PortableJSONCoder``.
   public static var json: PortableJSONCoder { PortableJSONCoder() }
+
+  /// JSON with the dates and the names of another program. See ``PortableJSONCoder``.
+  public static func json(
+    dates: PortableJSONCoder.DateFormat = .iso8601,
+    keys: PortableJSONCoder.KeyFormat = .unchanged
+  ) -> PortableJSONCoder {
+    PortableJSONCoder(dates: dates, keys: keys)
+  }
 }
 
 extension ValueCoder where Self == TextValueCoder {

@@ -53,7 +53,8 @@ public struct TypedSnapshot<Value: Codable & Sendable>: Sendable {
   /// The value of the key `name` below the prefix; nil if it does not exist or cannot be decoded.
   public subscript(name: String) -> Value? { valid[prefix + name.utf8]?.value }
 
-  /// The keys whose values could be decoded, in the order of their bytes. They are sorted with each call.
+  /// The keys whose values could be decoded, in the order of their bytes. They are sorted with each call. Check
+  /// ``invalid`` too, because this omits the others.
   public var entries: [TypedEntry<Value>] { Self.sorted(valid) }
 
   /// The values of `entries`.

@@ -31,7 +31,7 @@ public struct TypedKey<Value: Codable & Sendable>: Sendable {
 ///
 ///     let jobs = TypedPrefix<Job>("jobs/")
 ///     try await client.put(jobs["42"], job)
-///     let all = try await client.list(jobs)
+///     let all = try await client.entries(jobs)
 public struct TypedPrefix<Value: Codable & Sendable>: Sendable {
   /// The prefix, usually with a slash at its end.
   public let name: String

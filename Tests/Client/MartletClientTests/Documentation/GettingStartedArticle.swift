@@ -35,6 +35,7 @@ enum GettingStartedArticle {
 
     // begin
     let settings = try await client.list(config)
+    if let invalid = settings.invalid.first { throw invalid.error }
     for setting in settings.entries {
       print(setting.name, "=", setting.value)
     }
