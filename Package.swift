@@ -811,7 +811,7 @@ let package = Package(
       "Client/MartletClientTests",
       on: [
         "TLS", "Base", "Flags", "Credentials", "Enrollment", "MartletServer", "MartletClient",
-        "MartletEnvironment", "MartletTesting",
+        "MartletEnvironment", "MartletTesting", "Proto", "RPC",
       ],
       [nioCore, nioPosix, logging, tracing, inMemoryTracing, metricsTestKit]
     ),

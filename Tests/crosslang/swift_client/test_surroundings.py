@@ -14,7 +14,7 @@ from harness import Member, etcdctl
 from member_tools import tool
 from support import fixtures
 from swift_client.administrator import PASSWORD
-from swift_client.convergence import PATIENCE_SECONDS, RECOVERY_SECONDS
+from swift_client.convergence import RECOVERY_SECONDS
 from swift_client.history import DATA, LOCK, PERMANENT, SERVICE
 from swift_client.outages import outage, seconds_to_recover, site, start_probe
 from swift_client.surroundings import FROM_GUIDE, IDLE_SECONDS, KINDS, Proxy, issue_certificates
@@ -75,14 +75,12 @@ def test_nothing_is_lost_or_reloaded_without_a_fault(api, tmp_path, surroundings
      if kind != "etcd-proxy" for fault in ("without peers", "hung")],
     [("grpc-proxy", "without peers"), ("name", "hung"), ("haproxy-guide", "hung"), ("nginx-guide", "without peers")]))
 def test_a_client_leaves_a_member_that_stays_out(api, tmp_path, surroundings, fault):
-    # This proxy keeps sending every third call to a hung member, so a watch resumes after a random number of timeouts.
-    limit = PATIENCE_SECONDS if (surroundings, fault) == ("haproxy-h2", "hung") else RECOVERY_SECONDS
     with site(api, tmp_path, surroundings) as (cluster, administrator):
         worker = start_probe(cluster.start_worker(0, {"TTL": "15"}))
         # One of them is the client's.
         for index in range(3):
             with outage(cluster, fault, index):
-                assert seconds_to_recover(administrator, [worker], limit) != [math.inf]
+                assert seconds_to_recover(administrator, [worker], RECOVERY_SECONDS) != [math.inf]
         assert not worker.reports("lost", "failed")
 
 

@@ -4,7 +4,9 @@ final class CacheDriver: Sendable {
     var revision: Int64 = 0
     /// Nil while the cache does not follow the cluster.
     var watch: WatchSession?
-    /// The cache has every change that was committed before this time. Nil before the first read.
+    /// Nil before the first read.
+    var loaded: ContinuousClock.Instant?
+    /// The cache has every change that was committed before this time. Nil until a quorum has confirmed that.
     var confirmed: ContinuousClock.Instant?
     var reason: ClientError?
     /// Why the cache has ended.
@@ -30,7 +32,7 @@ final class CacheDriver: Sendable {
       }
     }
     try await worker.state.wait {
-      $0.confirmed != nil ? .success(()) : $0.failure.map { .failure($0) }
+      $0.loaded != nil ? .success(()) : $0.failure.map { .failure($0) }
     }
   }
 
@@ -42,8 +44,10 @@ final class CacheDriver: Sendable {
 
   var status: CacheStatus {
     worker.state.read { state in
-      let since = state.confirmed ?? .now
-      let isCurrent = state.watch != nil && since.duration(to: .now) <= CacheStatus.lagMax
+      let since = state.confirmed ?? state.loaded ?? .now
+      let isCurrent =
+        state.watch != nil && state.confirmed != nil
+        && since.duration(to: .now) <= CacheStatus.lagMax
       return isCurrent ? .current : .stale(since: since, reason: state.failure ?? state.reason)
     }
   }
@@ -87,6 +91,7 @@ final class CacheDriver: Sendable {
           apply(.success(update))
           state.update { state in
             (state.revision, state.watch) = (update.revision, follower.watch)
+            state.loaded = state.loaded ?? .now
             if let time = update.readTime { (state.confirmed, state.reason) = (time, nil) }
           }
         }
@@ -113,14 +118,14 @@ final class CacheDriver: Sendable {
       // Such a stream has no heartbeat, and a proxy would close it as idle.
       if await watch.stream == .dedicated { await watch.requestProgress() }
       let (current, time) = try await confirmation(after: before)
-      let reached: Void? = try await withTimeLimit(CacheStatus.lagMax) {
+      let reached: Void? = try await withTimeLimit(WatchHeartbeat.silenceMax) {
         () async throws(ClientError) in
         try await reach(current)
       }
       if reached != nil {
         state.update { if $0.watch === watch { ($0.confirmed, $0.reason) = (time, nil) } }
       } else if state.read(\.revision) == before.revision {
-        await watch.end(ClientError(.unavailable, "the member sends no changes", outcome: .notDone))
+        await watch.end(.interrupted("the member sends no changes"))
       }
     }
 
@@ -146,7 +151,7 @@ final class CacheDriver: Sendable {
         readingIn: range
       )
       if current < before.revision {
-        await before.watch?.end(WatchHistory.replaced(at: current))
+        await before.watch?.end(.historyReplaced(at: current))
         state.update { if $0.watch === before.watch { $0.watch = nil } }
       }
       return current
@@ -163,7 +168,6 @@ final class CacheDriver: Sendable {
       while true {
         if let result = state.read(outcome) { return try result.get() }
         await state.read(\.watch)?.requestProgress()
-        // etcd's gRPC proxy never responds.
         if .now >= start + Self.progressPatience { await state.read(\.watch)?.suggest(revision) }
         try await withTimeLimit(backoff.nextPause()) { () async throws(ClientError) in
           try await state.wait { outcome($0) }

@@ -1,3 +1,4 @@
+import MartletProto
 import MartletRPC
 import Synchronization
 
@@ -14,8 +15,8 @@ final class Endpoint: Sendable {
   private let hasMonitor = Atomic<Bool>(false)
   private let watchStreams = Mutex<[SharedWatchStream]>([])
   let progressOrder = ProgressOrder()
-  /// Whether a progress request has ever had a response. etcd's gRPC proxy ignores them.
-  let reportsProgress = Atomic<Bool>(false)
+  let proxyRules = Mutex(EtcdProxyRules())
+  let dedicatedWatches = Mutex<[ObjectIdentifier: SharedWatchStream.Call]>([:])
 
   private struct State {
     /// Calls and streams in flight.
@@ -166,17 +167,24 @@ final class Endpoint: Sendable {
   /// A place on a stream that was opened as the same user and with the same heartbeat, or on a new one.
   func joinWatchStream(
     _ attempt: CallExecutor.Attempt,
-    _ heartbeat: WatchHeartbeat?,
+    hasHeartbeat: Bool,
     _ caller: CallExecutor
   ) -> SharedWatchChannel {
     watchStreams.withLock { streams in
-      for stream in streams where stream.token == attempt.token && stream.heartbeat == heartbeat {
+      for stream in streams
+      where stream.token == attempt.token && stream.hasHeartbeat == hasHeartbeat {
         if let line = stream.join() { return line }
       }
-      let (stream, line) = SharedWatchStream.open(attempt, heartbeat, caller)
+      let (stream, line) = SharedWatchStream.open(attempt, hasHeartbeat: hasHeartbeat, caller)
       streams.append(stream)
       return line
     }
+  }
+
+  /// Makes all watches resume on new streams.
+  func restartWatches() {
+    for stream in watchStreams.withLock({ $0 }) { stream.restart() }
+    for call in dedicatedWatches.withLock({ Array($0.values) }) { call.cancel() }
   }
 
   var watchStreamCount: Int { watchStreams.withLock { $0.count } }

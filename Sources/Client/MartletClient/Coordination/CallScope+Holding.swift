@@ -5,9 +5,6 @@ extension CallScope {
   private static let watchDelay: Duration = .milliseconds(20)
   /// The pause between reads of a key that cannot be watched, for example because of the user's limit.
   private static let pollInterval: Duration = .milliseconds(200)
-  /// The time after which a watched key is read again. This covers a member that responds but has stopped applying its
-  /// log, and a restore between the read and the start of the watch.
-  private static let recheckInterval: Duration = .seconds(5)
 
   /// Runs `body`, and cancels it when the key is deleted or may no longer be read. Throws `leaseLost` after a loss,
   /// even if `body` has returned.
@@ -75,7 +72,8 @@ extension CallScope {
     let session = WatchSession(self, .key(key), options, resumes: false, stream: .brief)
     do throws(ClientError) {
       _ = try await session.start()
-      _ = try await withTimeLimit(Self.recheckInterval) { () async throws(ClientError) in
+      // The member may have stopped applying its log, or a restore may have preceded the watch.
+      _ = try await withTimeLimit(WatchHeartbeat.silenceMax) { () async throws(ClientError) in
         try await session.next()
       }
     } catch {

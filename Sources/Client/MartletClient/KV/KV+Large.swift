@@ -180,7 +180,7 @@ public struct RangeStream: AsyncSequence, Sendable {
       // The server reports the revision only at the end, so it is requested first, to let the
       // stream resume after an interruption.
       if options.isNewest, !options.isSerializable {
-        options.revision = try await kv.range(.key([0]), RangeOptions(limit: 1)).header.revision
+        options.revision = try await kv.currentRevision(readingIn: rest)
       }
       options.limit = keysLeft == .max ? nil : keysLeft
       let request = options.request(rest, kv.scope)

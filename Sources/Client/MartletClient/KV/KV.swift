@@ -40,11 +40,7 @@ public struct KV: Sendable {
     _ range: KeyRange,
     _ options: RangeOptions = RangeOptions()
   ) async throws(ClientError) -> RangeResult {
-    let request = options.request(range, scope)
-    let response = try await scope.call("KV/Range", .read) { attempt async throws(RPCError) in
-      try await KVClient(attempt.client).range(request, options: attempt.options)
-    }
-    return RangeResult(response, scope)
+    RangeResult(try await send(options.request(range, scope)), scope)
   }
 
   /// How many keys a range has.
@@ -52,10 +48,20 @@ public struct KV: Sendable {
     _ range: KeyRange,
     _ options: RangeOptions = RangeOptions()
   ) async throws(ClientError) -> Int64 {
-    let request = options.request(range, scope, countOnly: true)
-    return try await scope.call("KV/Range", .read) { attempt async throws(RPCError) in
+    try await send(options.request(range, scope, countOnly: true)).count
+  }
+
+  /// The cluster's revision, by a linearizable read that needs only the permission for `range`.
+  func currentRevision(readingIn range: KeyRange) async throws(ClientError) -> Int64 {
+    try await self.range(.key(range.start), RangeOptions(keysOnly: true)).header.revision
+  }
+
+  func send(
+    _ request: Etcdserverpb.RangeRequest
+  ) async throws(ClientError) -> Etcdserverpb.RangeResponse {
+    try await scope.call("KV/Range", .read) { attempt async throws(RPCError) in
       try await KVClient(attempt.client).range(request, options: attempt.options)
-    }.count
+    }
   }
 
   /// Sets a key, and attaches it to `lease`, or to no lease if that is nil. Throws `leaseNotFound`

@@ -51,7 +51,14 @@ public struct StoreHistory: Sendable {
 
   /// The earliest time that has a readable revision; nil if no revision has a time.
   public func earliestTime() async throws(ClientError) -> Date? {
-    WireValues.optionalDate(milliseconds: try await lookUp(0, isSerializable: false).earliestTime)
+    let response: Martletpb.RevisionAtResponse
+    do {
+      response = try await lookUp(0, isSerializable: false)
+    } catch {
+      guard error.kind == .readAtStandby else { throw error }
+      response = try await lookUp(0, isSerializable: true)
+    }
+    return WireValues.optionalDate(milliseconds: response.earliestTime)
   }
 
   /// The origin of a put or deletion, such as that at a key's `modRevision`. Nil if there is no such change, or it was

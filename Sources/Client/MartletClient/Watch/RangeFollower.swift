@@ -1,3 +1,5 @@
+import MartletRPC
+
 /// Reads a range and watches it from there, as often as that is necessary.
 ///
 /// During any interruption, the cluster may be restored to another history with the same revisions. So the watch never
@@ -15,7 +17,7 @@ struct RangeFollower {
   struct Update: Sendable {
     let changes: [Change]
     let revision: Int64
-    /// For the result of a read: when it began.
+    /// For the result of a linearizable read: when it began.
     var readTime: ContinuousClock.Instant?
   }
 
@@ -84,7 +86,8 @@ struct RangeFollower {
     }
     let started = try await Self.watch(scope, range, from: nil, on: stream)
     let time: ContinuousClock.Instant = .now
-    let (keyValues, current) = try await Self.read(scope, range, at: nil)
+    let (keyValues, current, isFromStandby) = try await Self.read(scope, range, at: nil)
+    if isFromStandby, current < revision ?? 0 { throw .standbyIsBehind }
     await started.endUnlessContinuous(withReadAt: current)
     let present = Self.hashes(keyValues)
     let gone = known.keys.filter { present[$0] == nil }.sorted { $0.lexicographicallyPrecedes($1) }
@@ -94,7 +97,7 @@ struct RangeFollower {
       changes: gone.map { Change(key: $0, keyValue: nil, revision: current) }
         + changed.map { Change(key: $0.key, keyValue: $0, revision: current) },
       revision: current,
-      readTime: time
+      readTime: isFromStandby ? nil : time
     )
   }
 
@@ -117,8 +120,8 @@ struct RangeFollower {
         let newer = try await KV(scope: scope).range(range, options)
         if newer.keyValues.isEmpty, newer.count == known.count { reached = batch.header.revision }
       } catch {
-        // A caller may wait for a revision that does not exist yet.
-        guard error.code == .futureRevision else { throw error }
+        // A caller may wait for a revision that does not exist yet, and a standby will report its progress.
+        guard error.code == .futureRevision || error.kind == .readAtStandby else { throw error }
       }
     }
     revision = reached
@@ -142,15 +145,25 @@ struct RangeFollower {
     _ scope: CallScope,
     _ range: KeyRange,
     at revision: Int64?
-  ) async throws(ClientError) -> (keyValues: [KeyValue], revision: Int64) {
-    var (keyValues, first): ([KeyValue], Int64?) = ([], nil)
+  ) async throws(ClientError) -> (keyValues: [KeyValue], revision: Int64, isFromStandby: Bool) {
     var scope = scope
     scope.retriesOverRate = true
-    for try await page in KV(scope: scope).pages(range, RangeOptions(revision: revision)) {
-      first = first ?? page.header.revision
-      keyValues += page.keyValues
+    var options = RangeOptions(revision: revision)
+    while true {
+      var keyValues: [KeyValue] = []
+      var first: Int64?
+      do throws(ClientError) {
+        for try await page in KV(scope: scope).pages(range, options) {
+          first = first ?? page.header.revision
+          keyValues += page.keyValues
+        }
+        return (keyValues, first ?? 0, options.isSerializable)
+      } catch {
+        if options.isSerializable { throw error.code == .futureRevision ? .standbyIsBehind : error }
+        guard error.kind == .readAtStandby else { throw error }
+        options.isSerializable = true
+      }
     }
-    return (keyValues, first ?? 0)
   }
 
   private static func hashes(_ keyValues: [KeyValue]) -> [[UInt8]: Int] {

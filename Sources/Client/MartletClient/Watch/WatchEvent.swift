@@ -63,16 +63,12 @@ public struct WatchOptions: Hashable, Sendable {
     self.reportsProgress = reportsProgress
   }
 
-  func request(
-    _ range: KeyRange,
-    _ scope: CallScope,
-    from revision: Int64
-  ) -> Etcdserverpb.WatchCreateRequest {
+  func request(_ range: KeyRange, _ scope: CallScope) -> Etcdserverpb.WatchCreateRequest {
     let range = range.within(scope.prefix)
     var create = Etcdserverpb.WatchCreateRequest()
     create.key = range.start
     create.rangeEnd = range.end
-    create.startRevision = revision
+    create.startRevision = startRevision ?? 0
     // Always requested: a watch that stays idle must not fall behind a compaction.
     create.progressNotify = true
     create.prevKV = includesPrevious

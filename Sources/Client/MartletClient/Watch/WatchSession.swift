@@ -2,41 +2,20 @@ import Logging
 import MartletProto
 import MartletRPC
 
-/// A watch over all its connections.
+/// A watch over all its connections: performs the steps of a `WatchMachine`.
 actor WatchSession {
   private let scope: CallScope
-  private let range: KeyRange
-  private let options: WatchOptions
-  /// Whether it continues after an interruption. Otherwise it ends, and its owner reads the keys again.
-  private let resumes: Bool
-  private var history = WatchHistory()
-  private var position: WatchPosition
+  private let reportsProgress: Bool
+  private var machine: WatchMachine
   private var channel: (any WatchChannel)?
-  /// Why the watch has ended; nil while it is running.
-  private var ending: ClientError?
   private var isReading = false
   private var backoff: RetryBackoff
-  /// Whether the current channel has delivered anything since it was opened.
-  private var hasChannelDelivered = false
-  /// Whether the reader waits for a report of progress.
-  private var isProgressRequested = false
   private var progressRepeater: Task<Void, any Error>?
-  /// The store's revision when the watch was requested. The member may still be sending earlier
-  /// events.
-  private var historyEnd: Int64 = 0
-  /// The number of premature progress responses since the last event.
-  private var earlyAnswerCount = 0
   /// The watch moves to a dedicated stream if its reader is too slow for a shared one.
   private(set) var stream: WatchStreamKind
 
   /// The watch ID of a response that applies to all watches of its stream.
   static let everyWatch: Int64 = -1
-  /// The number of retries after a premature progress response while no events arrive, and the
-  /// pause before each. A member serves its unsynced watches ten times a second.
-  private static let earlyAnswersMax = 5
-  private static let askAgainPause = Duration.milliseconds(200)
-  /// The time after which a progress request without a response is repeated.
-  private static let unansweredPause = Duration.seconds(1)
 
   init(
     _ scope: CallScope,
@@ -45,27 +24,30 @@ actor WatchSession {
     resumes: Bool = true,
     stream: WatchStreamKind = .shared
   ) {
-    self.resumes = resumes
     self.stream = stream
     self.scope = scope
-    self.range = range
-    self.options = options
-    position = WatchPosition(startRevision: options.startRevision ?? 0)
+    reportsProgress = options.reportsProgress
+    machine = WatchMachine(
+      options.request(range, scope),
+      resumes: resumes,
+      canLogIn: scope.caller.configuration.credentials != nil
+    )
     backoff = RetryBackoff(scope.caller.configuration)
   }
 
   /// Creates the watch at a member; returns the store's revision then.
   func start() async throws(ClientError) -> Int64 {
-    try await open()
+    if case .create(let request) = machine.step { try await create(request, in: scope) }
+    return machine.creationRevision
   }
 
   func requestProgress() {
-    isProgressRequested = true
+    machine.requestProgress()
     channel?.requestProgress()
     progressRepeater?.cancel()
     progressRepeater = Task { [weak self] in
       repeat {
-        try await Task.sleep(for: Self.unansweredPause)
+        try await Task.sleep(for: WatchHeartbeat.interval)
       } while await self?.repeatProgressRequest() == true
     }
   }
@@ -77,24 +59,25 @@ actor WatchSession {
 
   /// Ends the watch if a read at `revision`, made after its creation, may be from another history than its buffered events.
   func endUnlessContinuous(withReadAt revision: Int64) {
-    guard revision < historyEnd || channel?.isOver != false else { return }
-    end(ClientError(.unavailable, "the watch was interrupted during the read", outcome: .notDone))
+    guard revision < machine.creationRevision || channel?.isOver != false else { return }
+    end(.interrupted("the watch was interrupted during the read"))
   }
 
   /// Recent releases of etcd ignore the request while any watch of the stream is unsynced. Returns
   /// whether the response is still outstanding.
   private func repeatProgressRequest() -> Bool {
-    guard isProgressRequested, ending == nil else { return false }
     // Without a reader, the response may have arrived already.
-    if isReading { channel?.requestProgress() }
-    return true
+    if machine.wantsProgress, isReading {
+      machine.repeatedProgressRequest()
+      channel?.requestProgress()
+    }
+    return machine.wantsProgress
   }
 
   /// Ends the watch: its reader gets `error`.
   func end(_ error: ClientError) {
-    if ending == nil { ending = error }
-    channel?.cancel()
-    channel = nil
+    machine.end(error)
+    channel.take()?.cancel()
   }
 
   /// The next batch. One caller at a time: another gets `invalidArgument`, and the first is
@@ -104,169 +87,127 @@ actor WatchSession {
     isReading = true
     defer { isReading = false }
     while true {
-      if let ending { throw ending }
-      guard let channel else {
-        try await resume()
-        continue
-      }
+      let failureCount: Int = machine.failureCount
       do throws(ClientError) {
-        switch try await next(of: channel) {
-        case .response(let response):
-          if !hasChannelDelivered { backoff = RetryBackoff(scope.caller.configuration) }
-          hasChannelDelivered = true
-          if response.watchID == Self.everyWatch, !response.canceled {
-            if let batch = await progress(response, from: channel) { return batch }
-          } else if let batch = try take(response, from: channel) {
-            return batch
-          }
-        case .unproven(let revision):
-          let header = ResponseHeader(Etcdserverpb.ResponseHeader(revision: revision))
-          return WatchBatch(events: [], revision: position.nextRevision - 1, header: header)
-        case .complete(let revision):
-          if position.advance(upTo: revision) { history.revision = revision }
-        case .tooSlow:
-          stream = .dedicated
-          self.channel = nil
-          if !resumes {
-            end(ClientError(.unavailable, "the reader was too slow", outcome: .notDone))
-          }
-        case .over:
-          throw ClientError(.unavailable, "the watch's stream ended", outcome: .notDone)
-        }
+        if let batch = try await perform(machine.step) { return batch }
       } catch {
-        try await channelFailed(error)
+        // The next reader continues where this one has stopped.
+        if !Task.isCancelled { machine.failed(error) }
+      }
+      if case .end(let error) = machine.step {
+        end(error)
+        throw error
+      }
+      guard !Task.isCancelled else { throw .canceled() }
+      guard machine.failureCount > failureCount else { continue }
+      if failureCount == 0 {
+        backoff = RetryBackoff(scope.caller.configuration)
+      } else {
+        try await scope.pause(for: backoff.nextPause())
       }
     }
   }
 
-  private func next(of channel: any WatchChannel) async throws(ClientError) -> WatchChannelEvent {
+  private func perform(_ step: WatchMachine.Step) async throws(ClientError) -> WatchBatch? {
+    switch step {
+    case .create(let request):
+      scope.caller.telemetry.count(.watchMoves)
+      scope.caller.configuration.logger.debug(
+        "resuming a watch on a new stream",
+        metadata: ["revision": "\(request.startRevision)"]
+      )
+      try await create(request, in: attemptScope)
+    case .read(let request): machine.read(try await KV(scope: attemptScope).send(request))
+    case .receive: return try await receive()
+    case .end: break
+    }
+    return nil
+  }
+
+  /// With several endpoints, a call leaves a hung member by itself.
+  private var attemptScope: CallScope {
+    guard scope.caller.endpoints.count == 1 else { return scope }
+    var shortened: CallScope = scope
+    shortened.deadline = min(machine.attemptTimeout, scope.deadline ?? machine.attemptTimeout)
+    return shortened
+  }
+
+  private func create(
+    _ request: Etcdserverpb.WatchCreateRequest,
+    in scope: CallScope
+  ) async throws(ClientError) {
+    channel.take()?.cancel()
+    let (opened, created) = try await scope.openWatch(request, on: stream)
+    channel = opened
+    if created.canceled { throw ClientError(cancelling: created, at: opened.endpoint) }
+    machine.created(at: created.header?.revision ?? 0)
+    if machine.wantsProgress { opened.requestProgress() }
+  }
+
+  private func receive() async throws(ClientError) -> WatchBatch? {
+    guard let channel else { throw .interrupted("the watch's stream ended") }
+    let event: WatchChannelEvent
     do throws(RPCError) {
-      return try await channel.next()
+      event = try await channel.next()
     } catch {
+      if !(Task.isCancelled && channel.outlivesReaders) { drop(channel) }
       throw scope.caller.streamFailure(error, channel.endpoint)
     }
-  }
-
-  private func take(
-    _ response: Etcdserverpb.WatchResponse,
-    from channel: any WatchChannel
-  ) throws(ClientError) -> WatchBatch? {
-    if response.canceled {
-      var error = ClientError(
-        reason: response.cancelReason,
-        endpoint: channel.endpoint.name,
-        compactRevision: response.compactRevision > 0 ? response.compactRevision : nil
-      )
-      error.header = ResponseHeader(response.header)
-      throw error
-    }
-    earlyAnswerCount = 0
-    guard let (events, revision) = position.take(response) else { return nil }
-    history.revision = revision
-    if events.isEmpty, !options.reportsProgress { return nil }
-    var delivered: [WatchEvent] = []
-    delivered.reserveCapacity(events.count)
-    for wire in events { if let event = WatchEvent(wire, scope) { delivered.append(event) } }
-    if resumes { history.record(delivered) }
-    return WatchBatch(
-      events: delivered,
-      revision: revision,
-      header: ResponseHeader(response.header)
-    )
-  }
-
-  /// Converts a progress response to a batch; nil if the reader has not requested progress.
-  private func progress(
-    _ response: Etcdserverpb.WatchResponse,
-    from channel: any WatchChannel
-  ) async -> WatchBatch? {
-    let header = ResponseHeader(response.header)
-    if header.revision >= position.nextRevision {
-      // An unstructured task, because the result belongs to the watch and the current reader may be
-      // cancelled.
-      let (endpoint, caller) = (channel.endpoint, scope.caller)
-      let isInOrder = await Task { await endpoint.progressOrder.holds(at: endpoint, caller) }.value
-      if isInOrder {
-        if position.advance(upTo: header.revision) { history.revision = header.revision }
-      } else if resumes, historyEnd >= position.nextRevision,
-        earlyAnswerCount < Self.earlyAnswersMax
-      {
-        earlyAnswerCount += 1
-        if isProgressRequested { askAgain(channel) }
-        return nil
+    switch event {
+    case .response(let response) where response.canceled:
+      drop(channel)
+      machine.failed(ClientError(cancelling: response, at: channel.endpoint))
+    case .response(let response) where response.watchID == Self.everyWatch:
+      let reported: Int64 = response.header?.revision ?? 0
+      let isInOrder: Bool =
+        reported > machine.revision ? await isProgressInOrder(at: channel.endpoint) : true
+      return batch(machine.progressed(to: reported, isInOrder: isInOrder), response.header)
+    case .response(let response):
+      let delivery: WatchMachine.Delivery? = machine.received(response)
+      if reportsProgress || delivery?.events.isEmpty == false {
+        return batch(delivery, response.header)
       }
+    case .unproven(let revision):
+      return batch(.init(revision: machine.revision), .init(revision: revision))
+    case .complete(let revision): machine.completed(upTo: revision)
+    case .tooSlow:
+      stream = .dedicated
+      machine.failed(.interrupted("the reader was too slow"))
+    case .over: drop(channel)
     }
-    guard isProgressRequested else { return nil }
-    isProgressRequested = false
-    // The owner of a watch that does not resume verifies the rest up to the header's revision itself.
-    let proven = position.nextRevision - 1
-    return WatchBatch(
-      events: [],
-      revision: resumes ? max(header.revision, proven) : proven,
-      header: header
+    return nil
+  }
+
+  private func drop(_ ended: any WatchChannel) {
+    ended.endpoint.progressOrder.forget()
+    channel.take()?.cancel()
+  }
+
+  /// In an unstructured task, because the result belongs to the watch and the current reader may be cancelled.
+  private func isProgressInOrder(at endpoint: Endpoint) async -> Bool {
+    await Task { [caller = scope.caller] in await endpoint.progressOrder.holds(at: endpoint, caller)
+    }.value
+  }
+
+  private func batch(
+    _ delivery: WatchMachine.Delivery?,
+    _ header: Etcdserverpb.ResponseHeader?
+  ) -> WatchBatch? {
+    guard let delivery else { return nil }
+    var events: [WatchEvent] = []
+    events.reserveCapacity(delivery.events.count)
+    for wire in delivery.events { if let event = WatchEvent(wire, scope) { events.append(event) } }
+    return WatchBatch(events: events, revision: delivery.revision, header: ResponseHeader(header))
+  }
+}
+
+extension ClientError {
+  fileprivate init(cancelling response: Etcdserverpb.WatchResponse, at endpoint: Endpoint) {
+    self.init(
+      reason: response.cancelReason,
+      endpoint: endpoint.name,
+      compactRevision: response.compactRevision > 0 ? response.compactRevision : nil
     )
-  }
-
-  private func askAgain(_ channel: any WatchChannel) {
-    Task { [weak channel] in
-      try? await Task.sleep(for: Self.askAgainPause)
-      channel?.requestProgress()
-    }
-  }
-
-  private func channelFailed(_ failure: ClientError) async throws(ClientError) {
-    // The next reader resumes where this one stopped.
-    if Task.isCancelled, ending == nil, channel?.outlivesReaders == true { throw .canceled() }
-    channel?.endpoint.progressOrder.forget()
-    channel?.cancel()
-    channel = nil
-    if let ending { throw ending }
-    if Task.isCancelled { throw .canceled() }
-    guard resumes,
-      failure.isTransient
-        // Authentication was enabled while the watch was running.
-        || (failure.code == .userNameEmpty && scope.caller.configuration.credentials != nil)
-    else {
-      ending = failure
-      throw failure
-    }
-    scope.caller.telemetry.count(.watchMoves)
-    scope.caller.configuration.logger.debug(
-      "resuming a watch on a new stream",
-      metadata: ["reason": "\(failure)", "revision": "\(position.nextRevision)"]
-    )
-    if !hasChannelDelivered { try await scope.pause(for: backoff.nextPause()) }
-  }
-
-  private func resume() async throws(ClientError) {
-    do throws(ClientError) {
-      _ = try await open()
-    } catch {
-      hasChannelDelivered = false
-      try await channelFailed(error)
-    }
-  }
-
-  private func open() async throws(ClientError) -> Int64 {
-    let request = options.request(range, scope, from: position.nextRevision)
-    let (channel, created) = try await scope.openWatch(request, on: stream)
-    let revision = created.header?.revision ?? 0
-    try await history.verify(range, memberRevision: revision, KV(scope: scope))
-    if let ending {
-      channel.cancel()
-      throw ending
-    }
-    hasChannelDelivered = false
-    self.channel = channel
-    position.created(at: revision)
-    history.revision = max(history.revision, min(revision, position.nextRevision - 1))
-    if history.quietSince == nil, options.only != .delete {
-      history.quietSince = position.nextRevision - 1
-    }
-    historyEnd = revision
-    earlyAnswerCount = 0
-    if created.canceled { _ = try take(created, from: channel) }
-    if isProgressRequested { channel.requestProgress() }
-    return revision
+    header = ResponseHeader(response.header)
   }
 }

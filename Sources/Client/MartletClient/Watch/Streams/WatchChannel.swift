@@ -54,6 +54,12 @@ final class DedicatedWatchChannel: WatchChannel {
   init(_ attempt: CallExecutor.Attempt) async throws(RPCError) {
     use = EndpointUse(attempt.endpoint)
     call = try await WatchClient(attempt.client).watch(options: attempt.watchOptions)
+    endpoint.dedicatedWatches.withLock { [call] in $0[ObjectIdentifier(self)] = call }
+  }
+
+  deinit {
+    let id = ObjectIdentifier(self)
+    endpoint.dedicatedWatches.withLock { $0[id] = nil }
   }
 
   func create(_ request: Etcdserverpb.WatchRequest) {
@@ -116,8 +122,7 @@ final class SharedWatchChannel: WatchChannel {
   var isOver: Bool { stream.isOver }
 
   func suggest(_ revision: Int64) {
-    // A read cannot show that the stream is alive, so it is only for endpoints that offer nothing better.
-    if !endpoint.reportsProgress.load(ordering: .relaxed) { inbox.suggest(revision) }
+    if endpoint.proxyRules.withLock({ $0.confirmsByReading }) { inbox.suggest(revision) }
   }
 }
 
@@ -186,9 +191,8 @@ extension CallScope {
   ) async throws(RPCError) -> (any WatchChannel, Etcdserverpb.WatchResponse) {
     let channel: any WatchChannel =
       switch kind {
-      case .shared:
-        attempt.endpoint.joinWatchStream(attempt, WatchHeartbeat(caller.configuration), caller)
-      case .brief: attempt.endpoint.joinWatchStream(attempt, nil, caller)
+      case .shared, .brief:
+        attempt.endpoint.joinWatchStream(attempt, hasHeartbeat: kind == .shared, caller)
       case .dedicated: try await DedicatedWatchChannel(attempt)
       }
     // Only now, because a shared stream ends with its last watch.

@@ -33,6 +33,7 @@ final class SharedWatchStream: Sendable {
     var memberCount = 0
     /// Takes no new watches.
     var isRetired = false
+    var hasResponded = false
     /// The requests queued before the call was opened; nil afterwards.
     var unsent: [Etcdserverpb.WatchRequest]? = []
     var call: Call?
@@ -43,12 +44,12 @@ final class SharedWatchStream: Sendable {
   /// The authentication token with which the stream was opened.
   let token: String?
   let use: EndpointUse
-  /// Its initial state. Nil if watches may begin in the future here, so that the member reports no progress.
-  let heartbeat: WatchHeartbeat?
+  /// False if watches may begin in the future here, so that the member reports no progress.
+  let hasHeartbeat: Bool
   private let state = Mutex(State())
 
-  private init(_ attempt: CallExecutor.Attempt, _ heartbeat: WatchHeartbeat?) {
-    self.heartbeat = heartbeat
+  private init(_ attempt: CallExecutor.Attempt, hasHeartbeat: Bool) {
+    self.hasHeartbeat = hasHeartbeat
     token = attempt.token
     use = EndpointUse(attempt.endpoint)
   }
@@ -56,10 +57,10 @@ final class SharedWatchStream: Sendable {
   /// A stream that is being opened, with its first watch.
   static func open(
     _ attempt: CallExecutor.Attempt,
-    _ heartbeat: WatchHeartbeat?,
+    hasHeartbeat: Bool,
     _ caller: CallExecutor
   ) -> (SharedWatchStream, SharedWatchChannel) {
-    let stream = SharedWatchStream(attempt, heartbeat)
+    let stream = SharedWatchStream(attempt, hasHeartbeat: hasHeartbeat)
     stream.state.withLock { state in
       state.memberCount = 1
       state.reader = Task { await stream.run(attempt, caller) }
@@ -118,6 +119,8 @@ final class SharedWatchStream: Sendable {
         if state.watches.removeValue(forKey: id) != nil { Self.post(Self.cancellation(id), &state) }
       } else if let place = state.creating.firstIndex(where: { $0.inbox === inbox }) {
         state.creating[place].inbox = nil
+        // A balancer may have sent this stream to a hung member, so the next attempt needs another.
+        if !state.hasResponded { state.isRetired = true }
       }
       state.memberCount -= 1
       // The stream ends with its last watch.
@@ -139,15 +142,8 @@ final class SharedWatchStream: Sendable {
         return state.memberCount > 0
       }
       if !mayGoOn { call.cancel() }
-      let beating = heartbeat.map { heartbeat in
-        Background.task {
-          await withDiscardingTaskGroup { group in
-            group.addTask { await self.learnProgressOrder(caller) }
-            await self.beat(heartbeat, call)
-            group.cancelAll()
-          }
-        }
-      }
+      let beating: Task<Void, Never>? =
+        hasHeartbeat ? Background.task { await self.monitor(call, caller) } : nil
       await read(call)
       beating?.cancel()
       await beating?.value
@@ -165,6 +161,14 @@ final class SharedWatchStream: Sendable {
     }
   }
 
+  private func monitor(_ call: Call, _ caller: CallExecutor) async {
+    await withDiscardingTaskGroup { group in
+      group.addTask { await self.learnProgressOrder(caller) }
+      await beat(call)
+      group.cancelAll()
+    }
+  }
+
   /// It is needed when the member has failed, and can no longer be asked.
   private func learnProgressOrder(_ caller: CallExecutor) async {
     guard await Background.sleep(for: WatchHeartbeat.interval) else { return }
@@ -172,13 +176,14 @@ final class SharedWatchStream: Sendable {
     state.withLock { $0.progress.isInOrder = isInOrder }
   }
 
-  private func beat(_ heartbeat: WatchHeartbeat, _ call: Call) async {
-    var heartbeat: WatchHeartbeat = heartbeat
+  private func beat(_ call: Call) async {
+    var heartbeat = WatchHeartbeat()
     while await Background.sleep(for: WatchHeartbeat.interval) {
       let input = await call.responses.input()
-      // While the application keeps the reader from running, flow control may hold the member back.
-      let isExpected = use.endpoint.reportsProgress.load(ordering: .relaxed) && !input.isPaused
-      switch heartbeat.tick(receivedBytes: input.bytes, expectsResponse: isExpected) {
+      let step: WatchHeartbeat.Step = use.endpoint.proxyRules.withLock {
+        heartbeat.tick(receivedBytes: input.bytes, isPaused: input.isPaused, &$0)
+      }
+      switch step {
       case .wait: break
       case .request: state.withLock { Self.postBeat(&$0) }
       case .giveUp: return call.responses.stop(StallPolicy.status)
@@ -186,68 +191,70 @@ final class SharedWatchStream: Sendable {
     }
   }
 
+  private var proxyRules: EtcdProxyRules { use.endpoint.proxyRules.withLock { $0 } }
+
   private func take(_ response: Etcdserverpb.WatchResponse) {
     let id = response.watchID
-    if id == WatchSession.everyWatch, !response.created {
-      use.endpoint.reportsProgress.store(true, ordering: .relaxed)
-      let askers = state.withLock { state -> [WatchInbox] in
-        state.progress.received(response.header?.revision ?? 0)
-        guard state.isBeatPending else { return exchange(&state.progressAskers, with: []) }
-        state.isBeatPending = false
-        // A member may have combined the requests.
-        if !state.progressAskers.isEmpty { Self.post(.progress, &state) }
-        return []
-      }
-      for inbox in askers { give(response, to: inbox) }
-      return
+    if response.created {
+      takeCreation(response)
+    } else if id == WatchSession.everyWatch {
+      takeProgress(response)
+    } else if response.canceled, let watch = state.withLock({ $0.watches.removeValue(forKey: id) })
+    {
+      if proxyRules.cancelsEndedWatches { state.withLock { Self.post(Self.cancellation(id), &$0) } }
+      give(response, to: watch.inbox)
+    } else if let inbox = state.withLock({ $0.watches[id]?.inbox }) {
+      return give(response, to: inbox)
     }
-    var displaced: [WatchInbox] = []
+    if proxyRules.restartsStream(after: response) { restart() }
+  }
+
+  private func takeProgress(_ response: Etcdserverpb.WatchResponse) {
+    use.endpoint.proxyRules.withLock { $0.noteProgressResponse() }
+    let askers = state.withLock { state -> [WatchInbox] in
+      state.progress.received(response.header?.revision ?? 0)
+      guard state.isBeatPending else { return exchange(&state.progressAskers, with: []) }
+      state.isBeatPending = false
+      // A member may have combined the requests.
+      if !state.progressAskers.isEmpty { Self.post(.progress, &state) }
+      return []
+    }
+    for inbox in askers { give(response, to: inbox) }
+  }
+
+  private func takeCreation(_ response: Etcdserverpb.WatchResponse) {
+    let id = response.watchID
+    let needsProbe: Bool = hasHeartbeat && proxyRules.needsProbe
+    var unconfirmed: [WatchInbox] = []
     let inbox = state.withLock { state -> WatchInbox? in
-      guard response.created else {
-        let inbox = state.watches[id]?.inbox
-        // etcd's gRPC proxy keeps an ended watch until it is cancelled, and attaches new ones to it.
-        if response.canceled, state.watches.removeValue(forKey: id) != nil {
-          Self.post(Self.cancellation(id), &state)
-        }
-        return inbox
-      }
-      // A member responds in the order of the requests, but a gRPC proxy does not.
-      let place: Int = state.creating.firstIndex { $0.id == id } ?? 0
+      let isFirst: Bool = !exchange(&state.hasResponded, with: true)
+      let place: Int = EtcdProxyRules.place(ofCreated: id, among: state.creating.lazy.map { $0.id })
       let inbox: WatchInbox? = state.creating.isEmpty ? nil : state.creating.remove(at: place).inbox
-      guard !response.canceled else {
+      if response.canceled {
         // The stream's token may have expired, and servers differ in whether a refused watch uses up an ID.
         state.isRetired = true
-        displaced = exchange(&state.creating, with: []).compactMap { $0.inbox }
-        return inbox
-      }
-      if let inbox {
+        unconfirmed = exchange(&state.creating, with: []).compactMap { $0.inbox }
+      } else if let inbox {
         inbox.watchID = id
         state.watches[id] = (inbox, state.progress.requestCount)
-        // Silence means a failure only at an endpoint that is known to respond, so find that out at once.
-        if id == 0, heartbeat != nil, !use.endpoint.reportsProgress.load(ordering: .relaxed) {
-          Self.postBeat(&state)
-        }
+        if isFirst, needsProbe { Self.postBeat(&state) }
       } else {
         Self.post(Self.cancellation(id), &state)
       }
       return inbox
     }
     if let inbox { give(response, to: inbox) }
-    for inbox in displaced { inbox.end(Self.noPlace) }
-    // If this is etcd's gRPC proxy, other watches may have been attached already, and would stay silent.
-    if response.compactRevision > 0, !use.endpoint.reportsProgress.load(ordering: .relaxed) {
-      restart()
-    }
+    for inbox in unconfirmed { inbox.end(Self.noPlace) }
   }
 
   /// Makes all watches resume on a new stream.
-  private func restart() {
+  func restart() {
     let call: Call? = state.withLock { state in
       state.isRetired = true
       for id in state.watches.keys { Self.post(Self.cancellation(id), &state) }
       return state.call
     }
-    finish(Self.noPlace)
+    finish(nil)
     call?.cancel()
   }
 
