@@ -45,6 +45,18 @@ extension FaultWorker {
     }
   }
 
+  /// Holds a lock, writes, and reads each write's event. It retries nothing, so any error ends it.
+  func steady(_ prefix: String) async throws {
+    try await client.withLock(prefix + "lock", ttl: ttl) { lock in
+      var events = try await client.watch(prefix + "steady").makeAsyncIterator()
+      while true {
+        let result = try await lock.commit(Transaction().then(.put(prefix + "steady", "")))
+        report(try await events.next()?.revision == result.revision ? "round" : "failed")
+        try await Task.sleep(for: .milliseconds(20))
+      }
+    }
+  }
+
   /// Further clients, each with a watch and a lease.
   func crowd(of count: Int) async throws {
     try await withThrowingDiscardingTaskGroup { group in

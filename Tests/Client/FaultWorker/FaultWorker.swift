@@ -68,6 +68,9 @@ struct FaultWorker: Sendable {
       case "undisturbed-cache": try await undisturbedCache(target)
       case "busy": await keepThreadsBusy(for: seconds(target))
       case "probe": try await probe(target)
+      case "steady": try await steady(target)
+      case "change-record": await changeRecord(target)
+      case "calls": await PublicCalls(self, selection: target).run()
       case "crowd": try await crowd(of: Int(target) ?? 0)
       default: report("failed", words, "unknown role")
       }

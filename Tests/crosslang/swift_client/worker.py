@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from cluster_load import eventually
 from member_tools import tool
+from support.credentials import Files
 
 
 class Report(NamedTuple):
@@ -55,3 +56,11 @@ class Worker:
     def close(self) -> None:
         self.process.kill()
         self.process.communicate()
+
+
+def tls_variables(files: Files) -> dict[str, str]:
+    """The variables of a worker that uses these files, and follows their replacement."""
+    folder = files.certificate.parent
+    (folder / "client.pem").symlink_to(files.certificate)
+    (folder / "client.key").symlink_to(files.key)
+    return {"TLS_DIRECTORY": str(folder)}
