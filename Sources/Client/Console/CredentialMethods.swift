@@ -2,6 +2,7 @@ import FoundationEssentials
 import MartletClient
 import MartletJSON
 import MartletKeyTools
+import MartletProto
 
 /// The page's call about a managed cluster's certificates, tokens and authorities. Times are in milliseconds since 1970.
 enum CredentialMethods {
@@ -34,13 +35,14 @@ enum CredentialMethods {
         "created": generation.created.map { json($0) },
       ]
     }
+    let urgent = status.expiringCertificates.filter(\.state.needsAction)
     return [
       "generations": .array(generations), "active": .integer(status.activeGeneration),
       "isUrgent": .bool(status.isUrgent), "recoveryKey": status.recoveryKeySet.map { json($0) },
       "awaited": .strings(status.awaitedMembers.map(\.description)),
       "excluded": .strings(status.excludedMembers.map(\.description)),
       "outdated": .array(status.outdatedCertificates.map { json($0) }),
-      "expiring": .strings(status.expiringCertificates.map(\.certificate.serial)),
+      "expiring": .strings(urgent.map(\.certificate.serial)),
     ]
   }
 

@@ -17,7 +17,7 @@ extension Assessment {
       "backup": cluster?.uploader.map { Self.json($0.report) },
       "standby": cluster?.standby.map { Self.json($0) },
       "client_certificate": certificate.map {
-        ["file": Self.text($0.file), "expires": .integer($0.expires)]
+        ["file": Self.text($0.file), "expires": .integer($0.record.expires)]
       },
       "endpoints": .array(endpoints.map(Self.json)), "problems": .array(problems.map(Self.json)),
     ]

@@ -90,7 +90,7 @@ extension Assessment {
       lines = [cluster.server == .martlet ? "none" : "not reported by this server"]
     }
     guard let certificate else { return lines }
-    return lines + ["this client: \(Wording.expiry(certificate.expires, now: now))"]
+    return lines + ["this client: \(Wording.expiry(certificate.record.expires, now: now))"]
   }
 
   private static func versions(_ cluster: ClusterView) -> [String] {

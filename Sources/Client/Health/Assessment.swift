@@ -52,7 +52,7 @@ package struct Assessment: Sendable {
     found += cluster.settingProblems + cluster.unequalSpaceProblems
     found += cluster.auditProblems + cluster.accessProblems
     found += cluster.backupProblems + cluster.certificateProblems(now: now) + ownCertificateProblems
-    found += cluster.credentialProblems(now: now, except: certificate?.serial)
+    found += cluster.credentialProblems(now: now, except: certificate?.record.serial)
     found += cluster.clockProblems(now: now) + endpointProblems(cluster) + cluster.notes
     found = cluster.deployed(found)
     problems = [.critical, .warning, .note].flatMap { level in found.filter { $0.severity == level }
@@ -171,7 +171,7 @@ package struct Assessment: Sendable {
         "Check that the member is running, and that --endpoints and the TLS flags are right."
       let credentials = Remedy(
         "If the cluster was created by martlet init, get credentials on a member's machine:",
-        Self.adminConfigCommand
+        Remedy.adminConfigCommand
       )
       let lacksCredentials =
         certificate == nil && (fault.kind.isOfTLS || fault.kind == .closed)
@@ -226,34 +226,9 @@ package struct Assessment: Sendable {
   }
 
   private var ownCertificateProblems: [Problem] {
-    guard let certificate, certificate.expires <= now + Self.certificateWarningSeconds else {
-      return []
-    }
-    let expiry = Wording.expiry(certificate.expires, now: now)
-    return [
-      Problem(
-        .clientCertificateExpiring,
-        .warning,
-        "this client's certificate \(expiry)",
-        [renewal(of: certificate)]
-      )
-    ]
+    guard let certificate,
+      let problem = Problem(own: certificate, isManaged: cluster?.isManaged, now: now)
+    else { return [] }
+    return [problem]
   }
-
-  private func renewal(of certificate: ClientCertificate) -> Remedy {
-    guard !certificate.file.isEmpty else {
-      let text = "Write a new configuration file on a member's machine, and copy it here:"
-      return .init(text, Self.adminConfigCommand)
-    }
-    let file = Wording.printable(certificate.file)
-    guard cluster?.isManaged == true else { return .init("Replace \(file) and its key.") }
-    let user = Wording.argument(certificate.commonName, or: "NAME")
-    return .init(
-      "Issue a new one as an administrator, and replace \(file) and its key with it:",
-      "martletctl user certificate \(user) --force"
-    )
-  }
-
-  private static let adminConfigCommand = "martlet admin-config --data-dir DIRECTORY"
-  private static let certificateWarningSeconds: Int64 = 30 * 86_400
 }

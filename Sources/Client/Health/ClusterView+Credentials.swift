@@ -5,13 +5,14 @@ extension ClusterView {
   /// The most users or certificates that one problem names.
   private static let namedMax = 10
 
-  /// `own` is the serial number of this client's certificate, which has a rule of its own.
+  /// `own` is the serial number of this client's certificate, which is reported separately.
   func credentialProblems(now: Int64, except own: String?) -> [Problem] {
     let lacking = members.compactMap(lackingCredentials)
     guard let authorities, standby == nil else { return lacking }
-    let expiring = authorities.expiring.compactMap(\.certificate).filter { $0.serial != own }
+    let expiring = authorities.expiring.filter { $0.certificate?.serial != own }
+      .compactMap { Problem($0, now: now) }
     return lacking + rotationProblems(authorities)
-      + expiring.prefix(Self.namedMax).map { expiry(of: $0, now: now) }
+      + Array(expiring.prefix(Self.namedMax))
       + recoveryProblems(authorities)
   }
 
@@ -111,23 +112,6 @@ extension ClusterView {
         [issue, retire]
       )
     ]
-  }
-
-  /// A short-lived certificate is always close to its expiry, so only the last quarter of its validity is a warning.
-  private func expiry(of record: Martletpb.CertificateRecord, now: Int64) -> Problem {
-    let isLate =
-      4 * (Int128(record.expires) - Int128(now)) < Int128(record.expires) - Int128(record.issued)
-    let serial = Wording.argument(String(record.serial.prefix(16)), or: "SERIAL")
-    let steps: [Remedy] = [
-      .init(
-        "Issue a new one, and give it to the client:",
-        "martletctl user certificate \(Wording.argument(record.user, or: "NAME")) --force"
-      ),
-      .init("If it is no longer needed, run `martletctl certificate revoke \(serial)` instead."),
-    ]
-    let summary =
-      "a certificate of the user \(Wording.printable(record.user)) \(Wording.expiry(record.expires, now: now))"
-    return Problem(.clientCertificateExpiring, isLate ? .warning : .note, summary, steps)
   }
 
   private func recoveryProblems(_ report: Martletpb.AuthorityReport) -> [Problem] {

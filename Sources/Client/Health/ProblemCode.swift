@@ -230,9 +230,9 @@ package enum ProblemCode: String, CaseIterable, Sendable {
   /// - Risk: New connections fail after the expiry.
   /// - Remedy: Replace the file. In a managed cluster, check the member's log and clock.
   case certificateExpiring = "certificate-expiring"
-  /// The certificate of this client or of another user expires soon.
+  /// The certificate of this client or of another user expires soon, or has expired while a client still presents it.
   /// - Risk: That client cannot connect after the expiry.
-  /// - Remedy: Issue a new one, or revoke it if it is no longer needed.
+  /// - Remedy: [Renew it](authentication.md#renew-certificates-automatically), or revoke it if it is no longer needed.
   case clientCertificateExpiring = "client-certificate-expiring"
   /// A member cannot obtain the authorities' keys or new certificates.
   /// - Risk: Its certificates are not renewed.

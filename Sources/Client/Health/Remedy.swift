@@ -31,6 +31,7 @@ enum Remedy: Sendable, Equatable {
   case addFlags(arguments: String, member: String, dataDirectory: String)
   case removeFlag(String, member: String, dataDirectory: String)
 
+  static let adminConfigCommand: String = "martlet admin-config --data-dir DIRECTORY"
   private static let podCondition: String = "the condition MartletMember of the pod"
 
   init(_ text: String, _ command: String? = nil) { self = .advice(text, command: command) }

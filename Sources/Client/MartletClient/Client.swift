@@ -1,6 +1,5 @@
 import MartletProto
 import MartletRPC
-import Synchronization
 
 /// A client of a Martlet or etcd cluster.
 ///
@@ -18,17 +17,21 @@ import Synchronization
 /// open.
 public final class Client: Sendable {
   let caller: CallExecutor
-  private let syncTask = Mutex<Task<Void, Never>?>(nil)
+  private let backgroundTasks: [Task<Void, Never>]
 
   /// Makes a client; nothing is sent yet. Throws `ClientError` with code `invalidArgument` for an
   /// endpoint or a TLS file that cannot be used.
   public init(_ configuration: ClientConfiguration) throws(ClientError) {
-    caller = try CallExecutor(configuration)
-    guard let interval = configuration.memberSyncInterval else { return }
-    let caller = caller
-    syncTask.withLock {
-      $0 = Task { await MemberSync(caller: caller).run(every: interval) }
+    let caller = try CallExecutor(configuration)
+    var tasks: [Task<Void, Never>] = []
+    if let interval = configuration.memberSyncInterval {
+      tasks.append(Task { await MemberSync(caller: caller).run(every: interval) })
     }
+    if let follower = CertificateFollower(caller) {
+      tasks.append(Background.task { await follower.run() })
+    }
+    self.caller = caller
+    backgroundTasks = tasks
   }
 
   /// Makes a client with the defaults of `ClientConfiguration`.
@@ -37,7 +40,7 @@ public final class Client: Sendable {
   }
 
   deinit {
-    syncTask.withLock { $0?.cancel() }
+    for task in backgroundTasks { task.cancel() }
     caller.pauses.end()
     let endpoints = caller.endpoints
     guard !endpoints.isClosed else { return }
@@ -48,11 +51,10 @@ public final class Client: Sendable {
   /// Returns when all resources are released. Leases that are held are not revoked: they expire,
   /// and their closures are cancelled. Safe to repeat.
   public func close() async {
-    let task = syncTask.withLock { $0.take() }
-    task?.cancel()
+    for task in backgroundTasks { task.cancel() }
     await caller.endpoints.close()
     caller.pauses.end()
-    await task?.value
+    for task in backgroundTasks { await task.value }
   }
 
   var scope: CallScope {

@@ -26,8 +26,7 @@ public struct ClientConfiguration: Sendable {
   /// The idle time after which a connection with calls in flight is pinged. Members disconnect
   /// clients that ping more often than every 5 seconds; the interval then doubles.
   public var keepaliveInterval: Duration = .seconds(10)
-  /// The time to wait for a ping's acknowledgement before the connection is closed. A stream of watches waits as long
-  /// for a response to its heartbeat, but at least three seconds.
+  /// The time to wait for a ping's acknowledgement before the connection is closed.
   public var keepaliveTimeout: Duration = .seconds(5)
   /// The time after which calls and streams leave a member that does not respond or has no leader, provided that another
   /// member responds. Its writes in flight end with an unknown outcome. Nil leaves this to the keepalive pings.
@@ -94,7 +93,8 @@ public struct ClientConfiguration: Sendable {
     case sticky
   }
 
-  /// TLS settings. Changed files are read again before each new connection, so a renewal needs no restart.
+  /// TLS settings. Changed files are read again before each new connection, so a renewal needs no restart. Within
+  /// seconds of a new certificate, the client also replaces its open connections; calls in flight finish normally.
   public struct TLS: Sendable, CustomReflectable {
     /// The PEM file with the authorities that sign the members' certificates; nil for the system's
     /// authorities.

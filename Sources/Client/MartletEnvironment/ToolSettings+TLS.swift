@@ -56,7 +56,7 @@ extension ToolSettings {
     if let file, !reloaded.isEmpty {
       let read: @Sendable (inout ClientTLSSettings) throws(TLSError) -> Void = {
         settings throws(TLSError) in
-        try Self.reload(reloaded, from: file, into: &settings)
+        try AdminConfig.reload(reloaded, from: file, into: &settings)
       }
       tls.inlineFile = (file, read)
     }
@@ -74,25 +74,5 @@ extension ToolSettings {
       throw .setting("\(origin(flag)) is neither PEM text nor a readable file: \(error.reason)")
     }
     return values[flag]
-  }
-
-  private static func reload(
-    _ flags: [String],
-    from file: String,
-    into settings: inout ClientTLSSettings
-  ) throws(TLSError) {
-    let config: AdminConfig
-    do {
-      config = try AdminConfig(reading: file)
-      try config.checkCertificates(path: file)
-    } catch {
-      throw .unreadable(file: file, reason: error.description)
-    }
-    // A half-written file must not make the client anonymous, or trust the system's authorities.
-    if let missing = flags.first(where: { !AdminConfig.isInline(config[$0]) }) {
-      throw .unreadable(file: file, reason: "\(missing) is no longer PEM text")
-    }
-    if flags.contains("cacert") { settings.authorities = config["cacert"] }
-    if flags.contains("cert") { settings.identity = config.identity }
   }
 }

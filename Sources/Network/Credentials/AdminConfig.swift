@@ -200,3 +200,26 @@ package struct AdminConfig: Sendable {
     return "\"\(escaped.joined())\""
   }
 }
+
+extension AdminConfig {
+  /// Reads the PEM texts of `flags`, which are among `cacert` and `cert`, again.
+  package static func reload(
+    _ flags: [String],
+    from file: String,
+    into settings: inout ClientTLSSettings
+  ) throws(TLSError) {
+    let config: AdminConfig
+    do {
+      config = try AdminConfig(reading: file)
+      try config.checkCertificates(path: file)
+    } catch {
+      throw .unreadable(file: file, reason: error.description)
+    }
+    // A half-written file must not make the client anonymous, or trust the system's authorities.
+    if let missing = flags.first(where: { !AdminConfig.isInline(config[$0]) }) {
+      throw .unreadable(file: file, reason: "\(missing) is no longer PEM text")
+    }
+    if flags.contains("cacert") { settings.authorities = config["cacert"] }
+    if flags.contains("cert") { settings.identity = config.identity }
+  }
+}

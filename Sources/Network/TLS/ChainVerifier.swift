@@ -144,9 +144,9 @@ final class ChainVerifier: Sendable {
 /// was accepted or not verified. Confined to the event loop.
 final class ChainVerdict {
   private(set) var trouble: CertificateRejection?
-  /// The peer's chain, if it was accepted.
+  /// The peer's chain, if it could be read.
   private(set) var chain: [Certificate]?
-  /// Called with that chain.
+  /// Called with that chain if it is accepted.
   var onAccepted: (([Certificate]) -> Void)?
 
   /// The library's verification callback for the peer's chain. The leaf certificate must match
@@ -159,12 +159,12 @@ final class ChainVerdict {
     { presented, promise in
       do throws(CertificateRejection) {
         let chain = try [Certificate](presented: presented)
+        self.chain = chain
         try verifier.verify(chain, now: WallClock.seconds())
         if let host, !allowed.covers(host, by: chain[0]) {
           throw .wrongHost(chain[0], wanted: host, verifier.names)
         }
         try allowed.check(chain[0])
-        self.chain = chain
         self.onAccepted.take()?(chain)
         promise.succeed(.certificateVerified)
       } catch {

@@ -68,7 +68,7 @@ package struct ClientTLS: Sendable {
   private let otherServers: OtherServers?
   private let allowed: AllowedNames
   private let serverName: String
-  private(set) var certificates: CertificatesInUse
+  package private(set) var certificates: CertificatesInUse
   private let names: ClientTLSNames
 
   /// The Common Name of the client certificate; nil when there is none.

@@ -170,8 +170,16 @@ final class HandshakeHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
   private func refuse(_ context: ChannelHandlerContext, _ refusal: CertificateRejection) {
     state = .refused
-    tls.log.refused(context.channel, serverName, refusal.reason)
+    noteRejection(context.channel, refusal.reason)
     context.close(promise: nil)
+  }
+
+  private func noteRejection(_ channel: any Channel, _ reason: String) {
+    tls.log.refused(channel, serverName, reason)
+    guard let verifier = material.verifier,
+      let chain = verdict.chain ?? certificate.map(tls.connections.chain(ofResumed:))
+    else { return }
+    tls.connections.noteRejection(of: chain, by: verifier, now: WallClock.seconds())
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -201,8 +209,7 @@ final class HandshakeHandler: ChannelDuplexHandler, RemovableChannelHandler {
     if FailureText.isDeparture(error) {
       tls.log.departed(context.channel)
     } else {
-      let reason = verdict.trouble?.reason ?? FailureText.text(error)
-      tls.log.refused(context.channel, serverName, reason)
+      noteRejection(context.channel, verdict.trouble?.reason ?? FailureText.text(error))
     }
     context.close(promise: nil)
   }

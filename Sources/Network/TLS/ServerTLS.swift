@@ -81,7 +81,7 @@ package final class ServerTLS: Sendable {
   /// Why the files in their present state are not in effect; nil if they are.
   package var reloadFailure: TLSError? { files.failure }
 
-  /// The client certificates that have been accepted recently.
+  /// The client certificates that have recently been accepted, or rejected only for their expiry.
   package var certificateUses: [CertificateUse] { connections.uses }
 
   /// Changes the parts that replace those in the files, and closes the connections that are no longer accepted.

@@ -6,7 +6,7 @@ import Synchronization
 /// A certificate that the other side of a connection has presented.
 package struct CertificateUse: Sendable {
   package let certificate: CertificateSummary
-  /// In seconds since 1970.
+  /// In seconds since 1970. Only a rejected connection counts as a use after the expiry.
   package var lastUsed: Int
   package var isConnected: Bool
 }
@@ -54,16 +54,29 @@ final class VerifiedConnections: Sendable {
     for group in current {
       all[group.certificate.serial] = CertificateUse(
         certificate: group.certificate,
-        lastUsed: now,
+        lastUsed: min(now, group.certificate.notAfter),
         isConnected: group.channels.withLock { !$0.isEmpty }
       )
     }
     return Array(all.values)
   }
 
+  /// Counts a rejected connection as a use if its certificate has expired and has no other fault, so that a client which is
+  /// locked out can be reported.
+  func noteRejection(of chain: Chain, by verifier: ChainVerifier, now: Int) {
+    guard closesExpired, let own = chain.first, own.notAfter <= now,
+      (try? verifier.verify(chain, now: now, checksValidity: false)) != nil
+    else { return }
+    notePastUse(of: CertificateSummary(own), now: now)
+  }
+
   private func notePastUse(of certificate: CertificateSummary, now: Int) {
     pastUses.withLock { uses in
-      uses[certificate.serial] = .init(certificate: certificate, lastUsed: now, isConnected: false)
+      uses[certificate.serial] = CertificateUse(
+        certificate: certificate,
+        lastUsed: max(now, uses[certificate.serial]?.lastUsed ?? now),
+        isConnected: false
+      )
       guard uses.count > Self.pastUsesMax else { return }
       if let oldest = uses.min(by: { $0.value.lastUsed < $1.value.lastUsed }) {
         uses[oldest.key] = nil
@@ -102,7 +115,7 @@ final class VerifiedConnections: Sendable {
   func review(with verifier: ChainVerifier, now: Int) {
     for (chain, group) in groups.withLock({ $0 }) {
       if group.channels.withLock({ $0.isEmpty }) {
-        notePastUse(of: group.certificate, now: now)
+        notePastUse(of: group.certificate, now: min(now, group.certificate.notAfter))
         // Under the lock with which `add` fills a group.
         groups.withLock { groups in
           guard groups[chain] === group else { return }

@@ -46,8 +46,6 @@ extension MemberRuntime {
     levelControl: LogLevelControl?
   ) async throws -> (server: RPCServer, bound: ClientListeners.Bound) {
     let process = ProcessReporter(context, loops)
-    let endpoints = makeEndpoints(levelControl, process)
-    let (server, v2) = makeServer(on: group, configuration, endpoints)
     let observations = try CallObservationFactory(
       configuration.source,
       group: group,
@@ -71,6 +69,8 @@ extension MemberRuntime {
       standby: { [standby = context.standby] in standby?.report }
     )
     let reporter = ClusterReporter(ownReporter)
+    let endpoints = makeEndpoints(levelControl, process, reporter)
+    let (server, v2) = makeServer(on: group, configuration, endpoints)
     try await loops.start(
       on: server,
       context,
@@ -143,7 +143,8 @@ extension MemberRuntime {
 
   private func makeEndpoints(
     _ levelControl: LogLevelControl?,
-    _ process: ProcessReporter
+    _ process: ProcessReporter,
+    _ reporter: ClusterReporter
   ) -> OperatorEndpoints {
     OperatorEndpoints(
       member: local,
@@ -155,7 +156,8 @@ extension MemberRuntime {
           loops: loops,
           process: process,
           certificates: certificateExpiry,
-          settings: settings
+          settings: settings,
+          reporter: reporter
         ),
         v2Counters: { [weak self] in self?.clientPort.withLock { $0 }?.v2Counters ?? V2Counters() }
       ),

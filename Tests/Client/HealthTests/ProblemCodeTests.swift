@@ -173,7 +173,7 @@ private struct Scene {
     case .tlsReloadFailed: own.safeguards?.reloadFailure = "no key"
     case .certificateExpiring: own.certificates = [.init(needsAttention: true)]
     case .clientCertificateExpiring:
-      view.authorities = .init(expiring: [.init(certificate: .init())])
+      view.authorities = .init(expiring: [.init(certificate: .init(expires: testTime))])
     case .credentialsMissing: own.credentialsFailure = "no voter"
     case .rotationWaiting: rotate(active: 1)
     case .rotationMissed: view.authorities = .init(excludedIDs: [103])

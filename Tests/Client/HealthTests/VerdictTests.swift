@@ -307,7 +307,10 @@ import Testing
   func theCertificateOfTheClient(_ days: Int64, _ expiry: String?) {
     let assessment = Assessment(
       [EndpointResult("e", .view(ClusterView("a") { $0.isManaged = true }))],
-      certificate: .init(file: "c.pem", commonName: "alice", expires: testTime + days * 86_400),
+      certificate: .init(
+        file: "c.pem",
+        record: .init(user: "alice", expires: testTime + days * 86_400)
+      ),
       now: testTime
     )
     #expect(assessment.problems.first?.summary == expiry.map { "this client's certificate \($0)" })

@@ -66,4 +66,26 @@ struct CredentialReportTests {
     )
     #expect(report?.outdated.map(\.certificate?.serial) == (given.isNeeded ? ["old"] : []))
   }
+
+  /// All times are in hours from now.
+  @Test(
+    arguments: [
+      (8760, 721, 0, .valid), (8760, 720, 0, .expiring), (8760, 1, -168, .expiring),
+      (8760, 1, -200, .unused), (720, 181, 0, .valid), (720, 179, 0, .expiring), (72, 1, 0, .valid),
+      (1, -2, -1, .lockedOut), (8760, -48, -24, .lockedOut), (8760, -48, -26, .expired),
+      (8760, -1, -1, .expired),
+    ] as [(Int64, Int64, Int64, ClientCertificateState)]
+  )
+  func theStateOfACertificate(
+    validity: Int64,
+    expiry: Int64,
+    use: Int64,
+    state: ClientCertificateState
+  ) {
+    let notice = Martletpb.CertificateNotice(
+      certificate: .init(issued: (expiry - validity) * 3600, expires: expiry * 3600),
+      lastUsed: use * 3600
+    )
+    #expect(ClientCertificateState(notice, now: 0) == state)
+  }
 }

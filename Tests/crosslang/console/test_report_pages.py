@@ -172,7 +172,7 @@ def test_certificates_tokens_and_a_rotation(cluster, page, alice, tmp_path):
     assert [(row[0], row[2]) for row in rows(page, "#authorities")] == [("2", "active"), ("1", "trusted until it is retired")]
     outdated = {row[0]: row[3] for row in rows(page, "#outdated")}
     assert outdated["alice"] == "connected now" and "batch" in outdated and MARKUP not in outdated
-    assert any(row[0] == "batch" and row[5].startswith("expires in 4") for row in rows(page, "#certificates"))
+    assert any(row[0] == "batch" and row[5] == "valid" for row in rows(page, "#certificates"))
     check(page, "certificates")
     page.call("Emulation.setDeviceMetricsOverride", width=390, height=1100, deviceScaleFactor=1, mobile=True)
     for title in ("Certificates", "Settings", "Limits"):

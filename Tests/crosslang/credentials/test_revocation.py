@@ -12,8 +12,7 @@ from harness import STEADY, Member, martlet_binary
 from managed import ManagedCluster
 from member_tools import martletctl
 from support.credentials import SteadyClient, add_user, issue, listed, wait_until_rejected
-from support.status import Operator, Step, remedy
-from support.wrong_clock import DAY, ahead_by
+from support.status import Operator
 
 pytestmark = pytest.mark.slow
 
@@ -129,19 +128,6 @@ def test_a_member_replaces_its_revoked_administrators_file(tmp_path):
             assert refused.returncode != 0 and not refused.stdout
         subprocess.run(offline, check=True)
         assert cluster.ctl(f"--config={unused}", "get", "k").stdout == "k\nv\n"
-
-
-def test_status_warns_before_a_clients_certificate_expires():
-    with ManagedCluster(1) as cluster:
-        add_user(cluster, "app")
-        issue(cluster, "app", cluster.home / "month", "--ttl=20d")
-        [note] = Operator(cluster).wait_until_healthy()["problems"]
-        assert note["severity"] == "note" and "of the user app expires in" in note["summary"]
-        # The last quarter of a year, on the clock of the client.
-        add_user(cluster, "old")
-        issue(cluster, "old", cluster.home, "--ttl=10d")
-        cluster.prefix = ahead_by(9 * DAY)
-        remedy(cluster, "of the user old expires in", {"Issue a new one": Step.run})
 
 
 @pytest.mark.release("0.3.0")

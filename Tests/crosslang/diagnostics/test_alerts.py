@@ -5,13 +5,15 @@ import json
 import pathlib
 import re
 import subprocess
+import types
 
 import pytest
 import yaml
 from backups import wait_for_backup
 from cluster_load import eventually
 from damage import get
-from harness import ROOT, Cluster, Member
+from harness import ROOT, Cluster, Member, free_port
+from managed import ManagedCluster
 from member_tools import succeed
 from monitoring import DASHBOARD, RULES, promtool
 
@@ -50,6 +52,7 @@ PEER = series("etcd_network_active_peers", Local="a", Remote="b")
 FAST_SYNCS = series("etcd_disk_wal_fsync_duration_seconds_bucket", le="0.256")
 FREE = series("martlet_disk_free_bytes", use="log")
 EXPIRY = series("martlet_certificate_expiry_timestamp_seconds", use="cert-file", subject="a")
+CLIENT_EXPIRY = "martlet_client_certificate_expiry_timestamp_seconds"
 REPAIRS = series("martlet_repairs_total", cause="store")
 HISTORY = series("martlet_store_history_bytes")
 QUOTA = series("etcd_server_quota_backend_bytes")
@@ -76,6 +79,8 @@ HEALTHY = {
     FREE: steady(11 * GIB), series("martlet_disk_size_bytes", use="log"): steady(100 * GIB),
     ALARM: steady(0), standby("etcd_debugging_server_alarms", server_id="a", alarm_type="NOSPACE"): steady(1),
     REPAIRS: steady(2), series("martlet_repair_in_progress"): steady(0), EXPIRY: steady(31 * DAY),
+    series(CLIENT_EXPIRY, user="brief", state="valid"): steady(DAY), series(CLIENT_EXPIRY, user="old", state="unused"): steady(DAY),
+    series(CLIENT_EXPIRY, user="app", state="expiring"): "_", series(CLIENT_EXPIRY, user="app", state="locked-out"): "_",
     series("martlet_settings_unusable"): steady(0),
     series("martlet_memory_limit_bytes"): steady(100), series("martlet_memory_held_bytes", holder="caches"): steady(50),
     series("martlet_memory_held_bytes", holder="key_index"): steady(30), LEASES: steady(9),
@@ -127,6 +132,8 @@ SCENARIOS: list[tuple[dict[str, str], str]] = [
     ({FREE: steady(100 << 20)}, "DiskNearlyFull DiskFull"),
     ({REPAIRS: lately(2, 3, 30), series("martlet_repair_in_progress"): lately(0, 1, 5)}, "MemberRepaired"),
     ({series("martlet_repair_in_progress"): steady(1)}, "RepairStuck"),
+    ({series(CLIENT_EXPIRY, user="app", state="expiring"): steady(DAY)}, "ClientCertificateExpiresSoon"),
+    ({series(CLIENT_EXPIRY, user="app", state="locked-out"): steady(1)}, "ClientLockedOut"),
     ({EXPIRY: steady(29 * DAY)}, "CertificateExpiresSoon"),
     ({EXPIRY: steady(2 * DAY)}, "CertificateExpiresSoon CertificateExpiresImminently"),
     ({series("martlet_backup_lag_seconds"): steady(70)}, "BackupBehind"),
@@ -240,7 +247,7 @@ def served_labels(members: list[Member]) -> dict[str, set[str]]:
 
 @pytest.fixture
 def members(tmp_path):
-    """A cluster with certificates, a limit, an audit log and a backup, and its standby."""
+    """A cluster with certificates, a limit, an audit log and a backup, its standby, and a managed member."""
     url = f"file://{tmp_path}"
     cluster = Cluster("martlet", 2, [f"--backup-url={url}"])
     first = cluster.members[0]
@@ -250,8 +257,10 @@ def members(tmp_path):
         succeed(first, "limit", "set", "--prefix=key", "--keys=9")
         eventually("a write", lambda: succeed(first, "put", "key", "value"))
         wait_for_backup(first, tmp_path)
-        with Member("martlet", [f"--standby-of={url}"], name="standby") as follower:
-            yield [*cluster.members, follower]
+        metrics = types.SimpleNamespace(endpoint=f"127.0.0.1:{free_port()}")
+        with (Member("martlet", [f"--standby-of={url}"], name="standby") as follower,
+              ManagedCluster(1, [f"--listen-metrics-urls=http://{metrics.endpoint}"])):
+            yield [*cluster.members, follower, metrics]
 
 
 def test_members_serve_every_metric_and_label(members):

@@ -250,7 +250,7 @@ def test_certificates_that_expire(tmp_path):
         report = status(member.endpoint, "Degraded: the cert-file of m1 expires in ", flags=flags)
         assert server[0] in report["problems"][0]["steps"][0]["text"]
         summaries = [problem["summary"] for problem in report["problems"]]
-        assert any(text.startswith("this client's certificate expires in ") for text in summaries)
+        assert not any("this client's certificate" in text for text in summaries), "it has most of its validity left"
 
         def replace_both(_) -> None:
             renewed = (*files.ca.issue("later", days=90), *files.ca.issue("alice", days=90))

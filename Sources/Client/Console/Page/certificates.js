@@ -51,7 +51,7 @@ function outdatedSection({ generations, active, outdated }) {
 function certificateSection(certificates, { expiring }, filter) {
   function state({ serial: digits, revoked, expires }) {
     if (revoked) return revocation(revoked);
-    if (expires < Date.now()) return tag("expired");
+    if (expires < Date.now()) return expiring.includes(digits) ? tag("expired, still in use", "warning") : tag("expired");
     return expiring.includes(digits) ? tag(`expires in ${duration((expires - Date.now()) / 1000)}`, "warning") : tag("valid", "good");
   }
   const list = element("div");

@@ -1,21 +1,32 @@
+package import MartletProto
 import MartletRPC
-import MartletTLS
+package import MartletTLS
 import NIOCore
 
 /// The certificate with which a client authenticates.
 package struct ClientCertificate: Sendable {
   /// Empty when the certificate is part of the configuration.
-  package var file: String
-  package var commonName: String
-  /// In seconds since 1970.
-  package var expires: Int64
-  package var serial: String
+  package let file: String
+  package let record: Martletpb.CertificateRecord
 
-  package init(file: String, commonName: String, expires: Int64, serial: String = "") {
-    self.serial = serial
+  package init(file: String, record: Martletpb.CertificateRecord) {
     self.file = file
-    self.commonName = commonName
-    self.expires = expires
+    self.record = record
+  }
+
+  package init(file: String, _ summary: CertificateSummary) {
+    self.file = file
+    record = Martletpb.CertificateRecord(
+      serial: summary.serial,
+      user: summary.commonName,
+      issued: Int64(summary.issued),
+      expires: Int64(summary.notAfter)
+    )
+  }
+
+  /// The certificate as one that is in use at `now`, in seconds since 1970.
+  package func notice(at now: Int64) -> Martletpb.CertificateNotice {
+    Martletpb.CertificateNotice(certificate: record, lastUsed: now)
   }
 }
 
@@ -23,18 +34,10 @@ package struct ClientCertificate: Sendable {
 extension Client {
   package var hasPassword: Bool { caller.configuration.credentials != nil }
 
-  /// May read a file. Nil when there is none, or it is invalid.
+  /// Nil when there is none.
   package var ownCertificate: ClientCertificate? {
-    guard let tls = caller.configuration.tls else { return nil }
-    let file = tls.certificateFile ?? ""
-    let stored = file.isEmpty ? nil : try? CertificateSummary(certificateFile: file)
-    return (tls.identity?.summary ?? stored).map {
-      ClientCertificate(
-        file: file,
-        commonName: $0.commonName,
-        expires: Int64($0.notAfter),
-        serial: $0.serial
-      )
+    caller.endpoints.tlsSource?.current.certificates.presented.first.map {
+      ClientCertificate(file: caller.configuration.tls?.certificateFile ?? "", $0)
     }
   }
 

@@ -90,6 +90,8 @@ final class EndpointSet: Sendable {
     state.withLock { $0.retiring.removeAll { $0 === endpoint } }
   }
 
+  /// Nil until there are TLS settings or a TLS endpoint.
+  var tlsSource: TLSSource? { tls.withLock { $0 } }
   /// The argument of the last `configure`.
   var configured: [String] { state.withLock { $0.configured } }
   var current: [Endpoint] { state.withLock { $0.endpoints } }

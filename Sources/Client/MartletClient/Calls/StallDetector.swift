@@ -72,7 +72,7 @@ extension Endpoint {
 
   /// A second connection, if it leads to a member that passes the check. The address may be that of a load balancer, or a
   /// name with several records.
-  fileprivate func dialSpare(within timeout: Duration) async -> RPCClient? {
+  func dialSpare(within timeout: Duration) async -> RPCClient? {
     guard let spare = client.makeSpare() else { return nil }
     await tls?.refresh(within: timeout)
     if await check(spare, within: timeout) == nil { return spare }

@@ -1,4 +1,4 @@
-import MartletProto
+package import MartletProto
 import MartletRPC
 
 #if canImport(FoundationEssentials)
@@ -37,8 +37,10 @@ extension ClusterCredentials {
     public var isConnected: Bool
     /// Its latest use since the members started; nil if there was none.
     public var lastUsed: Date?
+    package let state: ClientCertificateState
 
     init?(_ wire: Martletpb.CertificateNotice) {
+      state = ClientCertificateState(wire, now: Int64(Date.now.timeIntervalSince1970))
       guard let record = wire.certificate else { return nil }
       certificate = Certificate(record)
       isConnected = wire.isConnected
@@ -65,7 +67,8 @@ extension ClusterCredentials {
     public var excludedMembers: [MemberID]
     /// The certificates of earlier generations that are in use or have no successor.
     public var outdatedCertificates: [CertificateUse]
-    /// The certificates that expire within 30 days, and are in use or have no successor.
+    /// The certificates that expire within 30 days and are in use or have no successor, and the expired ones that clients
+    /// still present.
     public var expiringCertificates: [CertificateUse]
 
     /// The certificates of all trusted client authorities, in PEM: the content of `ca.pem`.

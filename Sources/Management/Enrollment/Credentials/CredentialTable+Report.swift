@@ -12,7 +12,14 @@ extension Martletpb.CredentialTable {
     let isMember: Bool
   }
 
-  private static let noticeSeconds: Int64 = 30 * 86_400
+  /// A holder's valid certificates that last longer than a given one. The times are in seconds since 1970.
+  private struct Successors {
+    var firstIssue: Int64
+    var lastUse: Int64
+  }
+
+  /// The time that a client may take to notice the files of a successor.
+  private static let switchSeconds: Int64 = 10
   /// How long after its last use a certificate counts as in use. Some clients of its user may have the successor already.
   private static let recentSeconds: Int64 = 600
   /// The most certificates of each kind in a report.
@@ -29,52 +36,68 @@ extension Martletpb.CredentialTable {
     guard var state = authorities else { return nil }
     for index in state.generations.indices { state.generations[index].sealedKeys = [] }
     let reachable = Set(observed.filter(\.isReachable).compactMap { $0.listed?.member?.id })
-    let needed = neededCertificates(
-      uses: observed.flatMap { $0.report?.certificateUses ?? [] },
-      auth: auth,
-      now: now
-    )
-    func notices(_ isMeant: (Martletpb.CertificateRecord) -> Bool) -> [Martletpb.CertificateNotice]
-    {
-      Array(needed.filter { $0.certificate.map(isMeant) == true }.prefix(Self.noticeCountMax))
-    }
+    let uses: [Martletpb.CertificateUse] = observed.flatMap { $0.report?.certificateUses ?? [] }
+    // A retirement locks clients out at once, so any recent use counts.
+    let outdated = neededCertificates(uses: uses, auth: auth, now: now, countsEarlierUses: true)
+      .filter { $0.certificate?.generation != state.newest && $0.expires >= now }
+    let expiring = neededCertificates(uses: uses, auth: auth, now: now)
+      .filter { $0.expires <= now + ClientCertificateState.noticeSecondsMax }
     return Martletpb.AuthorityReport(
       state: state,
       awaitedIDs: awaited(of: table).map(\.id.rawValue),
       excludedIDs: excluded(of: table).map(\.id.rawValue).filter { !reachable.contains($0) },
-      outdated: notices { $0.generation != state.newest },
-      expiring: notices { $0.expires <= now + Self.noticeSeconds }
+      outdated: Array(outdated.prefix(Self.noticeCountMax)),
+      expiring: Array(expiring.prefix(Self.noticeCountMax))
     )
   }
 
-  /// The valid certificates of existing users, in the order of their expiry, except those that a client has evidently
-  /// replaced: the user has a later certificate, and this one is no longer in use.
-  private func neededCertificates(
+  /// The certificates on which clients of existing users may depend: those that need action first, and otherwise in the
+  /// order of their expiry. It omits one that has a successor and is no longer in use. `countsEarlierUses` says whether a
+  /// recent use counts although it preceded the successor's issue.
+  package func neededCertificates(
     uses: [Martletpb.CertificateUse],
     auth: AuthState,
-    now: Int64
+    now: Int64,
+    countsEarlierUses: Bool = false
   ) -> [Martletpb.CertificateNotice] {
     let bySerial = Dictionary(grouping: uses, by: \.serial)
-    let valid = certificates.filter {
-      $0.revoked == 0 && $0.expires >= now && auth.user(AuthName($0.user.utf8)) != nil
+    let records = certificates.filter {
+      $0.revoked == 0 && auth.user(AuthName($0.user.utf8)) != nil
     }
-    // For each user, the latest issue or use of the certificates that last longer than the current one.
-    var successors: [Holder: Int64] = [:]
+    var successors: [Holder: Successors] = [:]
     var needed: [Martletpb.CertificateNotice] = []
-    for record in valid.sorted(by: { ($0.generation, $0.expires) > ($1.generation, $1.expires) }) {
+    for record in records.sorted(by: { ($0.generation, $0.expires) > ($1.generation, $1.expires) })
+    {
       let own = bySerial[record.serial] ?? []
+      let holder = Holder(user: record.user, isMember: record.issuer?.member.isEmpty == false)
+      let later: Successors? = successors[holder]
       let notice = Martletpb.CertificateNotice(
         certificate: record,
         isConnected: own.contains(where: \.isConnected),
-        lastUsed: own.map(\.lastUsed).max() ?? 0
+        lastUsed: own.map(\.lastUsed).max() ?? 0,
+        hasSuccessor: later != nil
       )
-      let holder = Holder(user: record.user, isMember: record.issuer?.member.isEmpty == false)
-      let (used, successor) = (notice.lastUsed, successors[holder])
-      // A member has replaced the only intended copy of its administrator's certificate.
-      let isInUse = notice.isConnected || !holder.isMember && used > now - Self.recentSeconds
-      if isInUse || used > successor ?? -1 { needed.append(notice) }
-      successors[holder] = max(successor ?? 0, record.issued, used)
+      if record.expires >= now {
+        successors[holder] = Successors(
+          firstIssue: min(later?.firstIssue ?? .max, record.issued),
+          lastUse: max(later?.lastUse ?? 0, notice.lastUsed)
+        )
+      }
+      guard ClientCertificateState(notice, now: now) != .expired else { continue }
+      if let later, !notice.isConnected {
+        // A member has replaced the only intended copy of its administrator's certificate.
+        let isRecent: Bool = !holder.isMember && notice.lastUsed > now - Self.recentSeconds
+        let isAfterIssue: Bool = notice.lastUsed > later.firstIssue &+ Self.switchSeconds
+        let isInUse: Bool =
+          isRecent
+          ? isAfterIssue || countsEarlierUses : isAfterIssue && notice.lastUsed > later.lastUse
+        guard isInUse else { continue }
+      }
+      needed.append(notice)
     }
-    return needed.sorted { $0.certificate?.expires ?? 0 < $1.certificate?.expires ?? 0 }
+    func rank(_ notice: Martletpb.CertificateNotice) -> (Int, Int64) {
+      (ClientCertificateState(notice, now: now).needsAction ? 0 : 1, notice.expires)
+    }
+    return needed.sorted { rank($0) < rank($1) }
   }
 }

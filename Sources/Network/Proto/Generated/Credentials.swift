@@ -1133,18 +1133,23 @@ extension Martletpb {
     public var certificate: Martletpb.CertificateRecord? = nil
     /// Whether a client has an open connection with the certificate.
     public var isConnected: Bool = false
-    /// The time of the certificate's last use, in seconds since 1970; 0 if unused since the members started.
+    /// The time of the certificate's last use, in seconds since 1970; 0 if unused since the members started. A
+    /// connection that is rejected because the certificate has expired counts as a use.
     public var lastUsed: Int64 = 0
+    /// Whether the user has a valid certificate that expires later. Releases up to 0.6.0 leave it false.
+    public var hasSuccessor: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
       certificate: Martletpb.CertificateRecord? = nil,
       isConnected: Bool = false,
-      lastUsed: Int64 = 0
+      lastUsed: Int64 = 0,
+      hasSuccessor: Bool = false
     ) {
       self.certificate = certificate
       self.isConnected = isConnected
       self.lastUsed = lastUsed
+      self.hasSuccessor = hasSuccessor
     }
 
     public init() {}
@@ -1183,8 +1188,12 @@ extension Martletpb.CertificateNotice {
     /// Whether a client has an open connection with the certificate.
     @inlinable public var isConnected: Bool { raw.pointee.is_connected != 0 }
 
-    /// The time of the certificate's last use, in seconds since 1970; 0 if unused since the members started.
+    /// The time of the certificate's last use, in seconds since 1970; 0 if unused since the members started. A
+    /// connection that is rejected because the certificate has expired counts as a use.
     @inlinable public var lastUsed: Int64 { raw.pointee.last_used }
+
+    /// Whether the user has a valid certificate that expires later. Releases up to 0.6.0 leave it false.
+    @inlinable public var hasSuccessor: Bool { raw.pointee.has_successor != 0 }
   }
 }
 
@@ -1193,6 +1202,7 @@ extension Martletpb.CertificateNotice: WireMessage {
     certificate = view.certificate.map { Martletpb.CertificateRecord($0) }
     isConnected = view.isConnected
     lastUsed = view.lastUsed
+    hasSuccessor = view.hasSuccessor
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__CertificateNotice> {
@@ -1200,6 +1210,7 @@ extension Martletpb.CertificateNotice: WireMessage {
     if let certificate { raw.pointee.certificate = certificate.build(in: arena) }
     raw.pointee.is_connected = isConnected ? 1 : 0
     raw.pointee.last_used = lastUsed
+    raw.pointee.has_successor = hasSuccessor ? 1 : 0
     return raw
   }
 }
@@ -1215,7 +1226,8 @@ extension Martletpb {
     public var excludedIDs: [UInt64] = []
     /// The valid certificates of earlier generations that are in use or have no successor.
     public var outdated: [Martletpb.CertificateNotice] = []
-    /// The valid certificates that expire within 30 days and are in use or have no successor.
+    /// The certificates that expire within 30 days and are in use or have no successor, and the expired ones that clients
+    /// still present.
     public var expiring: [Martletpb.CertificateNotice] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1281,7 +1293,8 @@ extension Martletpb.AuthorityReport {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.outdated), count: raw.pointee.n_outdated)
     }
 
-    /// The valid certificates that expire within 30 days and are in use or have no successor.
+    /// The certificates that expire within 30 days and are in use or have no successor, and the expired ones that clients
+    /// still present.
     @inlinable public var expiring: RepeatedView<Martletpb.CertificateNotice.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.expiring), count: raw.pointee.n_expiring)
     }

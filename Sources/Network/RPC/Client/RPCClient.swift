@@ -56,6 +56,12 @@ package final class RPCClient: Sendable {
     }
   }
 
+  /// Makes later calls on the connection of `spare`. The present connection closes when its calls have ended.
+  package func move(to spare: RPCClient) {
+    guard let core, let other = spare.core else { return }
+    core.eventLoop.execute { core.takeConnection(of: other) }
+  }
+
   /// A client with a connection of its own to the same address. Nil within the process.
   package func makeSpare() -> RPCClient? {
     core.map { RPCClient(address: $0.target, group: $0.eventLoop, configuration: $0.configuration) }

@@ -187,6 +187,21 @@ groups:
           summary: "The {{ $labels.use }} of {{ $labels.instance }} expires in {{ humanizeDuration $value }}."
           description: "Replace the certificate of {{ $labels.subject }}. New connections fail once it has expired."
           runbook: problem-reference.md#certificate-expiring
+      - alert: MartletClientCertificateExpiresSoon
+        expr: min by (job, user) (martlet_client_certificate_expiry_timestamp_seconds{state="expiring"}) - time()
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of the user {{ $labels.user }} is in use, and expires in {{ humanizeDuration $value }}."
+          description: "Issue a new certificate, and give it to the client. martletctl status prints the command."
+          runbook: problem-reference.md#client-certificate-expiring
+      - alert: MartletClientLockedOut
+        expr: min by (job, user) (martlet_client_certificate_expiry_timestamp_seconds{state="locked-out"})
+        labels: {severity: critical}
+        annotations:
+          summary: "A client of the user {{ $labels.user }} is rejected because its certificate has expired."
+          description: "Issue a new certificate, and give it to the client. Revoke the old one if that client is obsolete."
+          runbook: problem-reference.md#client-certificate-expiring
       - alert: MartletPeerHandshakeFailing
         expr: martlet_peer_handshakes_failing > 0
         for: 5m

@@ -2,6 +2,8 @@ import Glibc
 import Logging
 import MartletClient
 import MartletCredentials
+import MartletFiles
+import MartletHealth
 import MartletTLS
 
 /// The settings of a client, from the global flags or from the `--dest-` flags of `make-mirror`.
@@ -18,6 +20,8 @@ struct ConnectionSettings {
   var serverName = ""
   /// The configuration file, if the endpoints come from it.
   var configFile: String?
+  /// The configuration file from which PEM texts may have come.
+  var inlineFile: String?
   var skipsVerification = false
   /// Whether connections to endpoints without a scheme may be unencrypted.
   var mayBePlain = true
@@ -78,12 +82,13 @@ struct ConnectionSettings {
     }
     if AdminConfig.isInline(certificateFile) {
       let identity = try CertifiedKey(certificate: certificateFile, key: keyFile)
-      if !acceptsOtherServers { Self.warnOfExpiry(identity.summary.notAfter) }
+      if !acceptsOtherServers { Self.warnOfExpiry(identity.summary) }
       tls.identity = identity
     } else {
       tls.certificateFile = certificateFile
       tls.keyFile = keyFile
     }
+    if let file = inlineFile { followRenewals(in: file, &tls) }
     tls.acceptsOtherServers = acceptsOtherServers
     tls.serverName = serverName
     tls.skipsVerification = skipsVerification
@@ -94,14 +99,26 @@ struct ConnectionSettings {
     return tls
   }
 
+  /// Lets a command that runs for months read the file's PEM texts again, except those that a flag has replaced.
+  private func followRenewals(in file: String, _ tls: inout ClientConfiguration.TLS) {
+    // A pipe cannot be read twice.
+    guard !Files.isSpecial(file), let config = try? AdminConfig(reading: file) else { return }
+    let texts: [String: String] = ["cacert": authoritiesFile, "cert": certificateFile]
+    let flags: [String] = texts.filter { AdminConfig.isInline($1) && config[$0] == $1 }.map(\.key)
+    guard !flags.isEmpty else { return }
+    let read: @Sendable (inout ClientTLSSettings) throws(TLSError) -> Void = {
+      settings throws(TLSError) in try AdminConfig.reload(flags, from: file, into: &settings)
+    }
+    tls.inlineFile = (file, read)
+  }
+
   /// Only the original of the administrator's file is renewed, so the owner of a copy needs notice.
-  private static func warnOfExpiry(_ expires: Int) {
-    let remaining = expires - WallClock.seconds()
-    guard remaining < 30 * 86_400 else { return }
-    Streams.warn(
-      "Warning: the certificate in the configuration file \(remaining < 0 ? "expired" : "expires") "
-        + "at \(WallClock.text(expires)); `martlet admin-config` on a member writes a new one"
-    )
+  private static func warnOfExpiry(_ summary: CertificateSummary) {
+    let own = ClientCertificate(file: "", summary)
+    guard let problem = Problem(own: own, isManaged: nil, now: Int64(WallClock.seconds())),
+      let step = problem.steps.first
+    else { return }
+    Streams.warn("Warning: \(problem.summary). \(step.text) \(step.command ?? "")")
   }
 }
 

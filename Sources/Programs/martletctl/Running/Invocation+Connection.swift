@@ -42,6 +42,7 @@ extension Invocation {
     settings.keyFile = flags["key"]
     settings.acceptsOtherServers = flags.isSet(ConfigFile.scopedEntry)
     if flags.isSet(ConfigFile.endpointsEntry) { settings.configFile = flags[ConfigFile.pathEntry] }
+    if flags.isSet(ConfigFile.pathEntry) { settings.inlineFile = flags[ConfigFile.pathEntry] }
     if !flags.bool("insecure-discovery") { settings.serverName = flags["discovery-srv"] }
     settings.skipsVerification = flags.bool("insecure-skip-tls-verify")
     settings.mayBePlain = flags.bool("insecure-transport")

@@ -26,13 +26,18 @@ struct MemberCollector: Sendable {
   let process: ProcessReporter
   var certificates: CertificateExpiry?
   var settings: SettingFollower?
+  var reporter: ClusterReporter?
+
+  private static let certificateUsersMax: Int = 1000
 
   func families() async -> [MetricFamily] {
     let calls = await loops.counters()
     let state = serverFamilies + storeFamilies + watchFamilies + leaseAndAuthFamilies
     let health =
       alarmFamilies + repairFamilies + certificateFamilies + backupFamilies + settingFamilies
-    return state + health + limitFamilies + peerFamilies + Self.callFamilies(calls)
+    let clientCertificates: MetricFamily = await clientCertificateFamily()
+    return state + health + [clientCertificates] + limitFamilies + peerFamilies
+      + Self.callFamilies(calls)
       + requestFamilies(calls) + (await processFamilies())
   }
 
@@ -61,6 +66,20 @@ struct MemberCollector: Sendable {
           "Expiry of each certificate that this member presents or trusts, in seconds since 1970."
         )
     ]
+  }
+
+  private func clientCertificateFamily() async -> MetricFamily {
+    let now: Int64 = SystemTime.wallNanoseconds / 1_000_000_000
+    let notices: [Martletpb.CertificateNotice] = await reporter?.clientCertificates(now: now) ?? []
+    var users: Set<String> = []
+    let mostUrgent = notices.filter { users.insert($0.user).inserted }
+    let samples = mostUrgent.prefix(Self.certificateUsersMax).flatMap {
+      $0.expires.labeled(["state": ClientCertificateState($0, now: now).rawValue, "user": $0.user])
+    }
+    return .gauge("martlet_client_certificate_expiry_timestamp_seconds", samples)
+      .help(
+        "Expiry of each user's most urgent certificate in a managed cluster, in seconds since 1970."
+      )
   }
 
   private var serverFamilies: [MetricFamily] {

@@ -5,7 +5,7 @@ import MartletInternalProto
 import MartletMember
 import MartletMembership
 import MartletPeer
-import MartletProto
+package import MartletProto
 import MartletRPC
 import MartletRPCServer
 import MartletReplica
@@ -44,6 +44,25 @@ package final class ClusterReporter: Sendable {
     }
     if let refusal { return reply(.failure(refusal)) }
     wakeUps.continuation.yield()
+  }
+
+  /// The client certificates of a managed cluster that are still needed, the most urgent first.
+  package func clientCertificates(now: Int64) async -> [Martletpb.CertificateNotice] {
+    guard let keeper = shared.registrar?.keeper else { return [] }
+    let local: [Martletpb.CertificateNotice] = shared.status.credentials.neededCertificates(
+      uses: keeper.certificateUses,
+      auth: shared.auth.current,
+      now: now
+    )
+    guard local.contains(where: { ClientCertificateState($0, now: now).needsAction }) else {
+      return local
+    }
+    // The client may be using a successor at another member by now.
+    let response: Response? = await withCheckedContinuation { continuation in
+      request { continuation.resume(returning: try? $0.get()) }
+    }
+    guard let confirmed = response?.authorities?.expiring else { return local }
+    return confirmed + local.filter { ClientCertificateState($0, now: now) == .valid }
   }
 
   /// The background job.

@@ -1177,7 +1177,7 @@ const ProtobufCMessageDescriptor martletpb__authority_state__descriptor =
   (ProtobufCMessageInit) martletpb__authority_state__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__certificate_notice__field_descriptors[3] =
+static const ProtobufCFieldDescriptor martletpb__certificate_notice__field_descriptors[4] =
 {
   {
     "certificate",
@@ -1215,16 +1215,29 @@ static const ProtobufCFieldDescriptor martletpb__certificate_notice__field_descr
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "has_successor",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__CertificateNotice, has_successor),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__certificate_notice__field_indices_by_name[] = {
   0,   /* field[0] = certificate */
+  3,   /* field[3] = has_successor */
   1,   /* field[1] = is_connected */
   2,   /* field[2] = last_used */
 };
 static const ProtobufCIntRange martletpb__certificate_notice__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 3 }
+  { 0, 4 }
 };
 const ProtobufCMessageDescriptor martletpb__certificate_notice__descriptor =
 {
@@ -1234,7 +1247,7 @@ const ProtobufCMessageDescriptor martletpb__certificate_notice__descriptor =
   "Martletpb__CertificateNotice",
   "martletpb",
   sizeof(Martletpb__CertificateNotice),
-  3,
+  4,
   martletpb__certificate_notice__field_descriptors,
   martletpb__certificate_notice__field_indices_by_name,
   1,  martletpb__certificate_notice__number_ranges,

@@ -716,8 +716,9 @@ static const martlet_field fields_118[] = {  // martletpb.CertificateNotice
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[119], "certificate", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isConnected", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "lastUsed", 0},
+  {4, MARTLET_BOOL, 0, 0, NULL, "hasSuccessor", 0},
 };
-static const uint8_t lookup_118[] = {0, 1, 2, 3};
+static const uint8_t lookup_118[] = {0, 1, 2, 3, 4};
 
 static const martlet_field fields_119[] = {  // martletpb.CertificateRecord
   {1, MARTLET_STRING, 0, 0, NULL, "serial", 0},
@@ -1549,7 +1550,7 @@ const martlet_message martlet_messages[215] = {
   {&martletpb__backup_report__descriptor, fields_115, lookup_115, 41, 16},
   {&martletpb__backup_verification__descriptor, fields_116, lookup_116, 5, 4},
   {&martletpb__call_phase__descriptor, fields_117, lookup_117, 3, 2},
-  {&martletpb__certificate_notice__descriptor, fields_118, lookup_118, 4, 3},
+  {&martletpb__certificate_notice__descriptor, fields_118, lookup_118, 5, 4},
   {&martletpb__certificate_record__descriptor, fields_119, lookup_119, 10, 9},
   {&martletpb__certificate_report__descriptor, fields_120, lookup_120, 6, 5},
   {&martletpb__certificate_use__descriptor, fields_121, lookup_121, 4, 3},

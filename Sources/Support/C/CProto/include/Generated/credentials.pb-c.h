@@ -227,10 +227,11 @@ struct  Martletpb__CertificateNotice
   Martletpb__CertificateRecord *certificate;
   protobuf_c_boolean is_connected;
   int64_t last_used;
+  protobuf_c_boolean has_successor;
 };
 #define MARTLETPB__CERTIFICATE_NOTICE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__certificate_notice__descriptor) \
-    , NULL, 0, 0 }
+    , NULL, 0, 0, 0 }
 
 
 struct  Martletpb__AuthorityReport
