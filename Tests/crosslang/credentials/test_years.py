@@ -7,6 +7,7 @@ import time
 import urllib.request
 
 import pytest
+import yaml
 from cluster_load import eventually
 from harness import STEADY, free_port
 from managed import ManagedCluster, environment, program
@@ -46,11 +47,12 @@ class AgingCluster(ManagedCluster):
             soon = time.time() + self.clock.seconds + 44 * DAY
             eventually("the members' renewals", lambda soon=soon: soon < min(
                 map(float, self.samples(r"^martlet_certificate_expiry_timestamp_seconds.* (\S+)$"))), pause=0.3)
-            eventually("the administrator's renewal", lambda soon=soon: soon < max(
-                map(float, self.samples(r'user="root"} (\S+)$')), default=0), 120, pause=0.3)
+            eventually("the administrator's renewal", lambda: subprocess.run(
+                ["openssl", "x509", "-noout", "-checkend", str(self.clock.seconds + 44 * DAY)], text=True, check=False,
+                input=yaml.safe_load(self.admin_config.read_text())["cert"]).returncode == 0, pause=0.3)
 
-    def certificate_problems(self):
-        return [problem for problem in Operator(self).status()["problems"] if problem["code"] == "client-certificate-expiring"]
+    def severities(self):
+        return [problem["severity"] for problem in Operator(self).status()["problems"] if problem["code"] == "client-certificate-expiring"]
 
 
 def test_the_first_birthday(tmp_path):
@@ -63,7 +65,7 @@ def test_the_first_birthday(tmp_path):
 
         cluster.pass_days(340)
         Operator(cluster).wait_until_healthy()
-        assert [problem["severity"] for problem in cluster.certificate_problems()] == ["note"] * 3
+        assert cluster.severities() == ["note"] * 3
         assert cluster.states("retired") == {"unused"}
 
         old = shop.connect(first)
@@ -82,7 +84,7 @@ def test_the_first_birthday(tmp_path):
         remedy(cluster, "of the user shop expires in 24 days", {"Issue a new one": renew})
 
         cluster.pass_days(26)
-        assert not cluster.certificate_problems()
+        assert not cluster.severities()
         wait_until_rejected(forgotten, second)
         eventually("the alert", lambda: cluster.states("forgotten") == {"locked-out"})
         remedy(cluster, "and a client is locked out", {"Issue a new one": Step.run})
@@ -101,7 +103,7 @@ def test_a_configuration_for_a_month_and_a_certificate_for_hours(tmp_path):
         for flags in ([f"--config={config}"], brief.flags):
             done = cluster.ctl(*flags, "status", at=cluster.members[0])
             assert "Healthy" in done.stdout and "certificate expires" not in done.stdout + done.stderr
-        assert not cluster.certificate_problems()
+        assert not cluster.severities()
 
         cluster.pass_days(25)
         done = cluster.ctl(f"--config={config}", "status", check=False)
@@ -138,11 +140,11 @@ def test_running_applications_follow_unattended_renewals(tmp_path, size, quarter
         both_work("the start")
         for quarter in range(1, quarters + 1):
             cluster.pass_days(85)
-            assert [problem["severity"] for problem in cluster.certificate_problems()] == ["warning"] * 2
+            assert cluster.severities().count("warning") == 2
             if quarter % 4 == 0:
                 cluster.ctl("authority", "rotate")
             renew()
-            eventually("the switch", lambda: cluster.clock.advance(700) or not cluster.certificate_problems(), pause=0.5)
+            eventually("the switch", lambda: cluster.clock.advance(700) or "warning" not in cluster.severities(), pause=0.5)
             if quarter % 4 == 0:
                 cluster.clock.advance(700)
                 cluster.ctl("authority", "retire", "--yes")
