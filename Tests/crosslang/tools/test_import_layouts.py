@@ -25,6 +25,8 @@ def test_the_output_of_etcdctl(store):
     assert "--keys-only" in store.refused("import", stdin=etcdctl(store.member, "get", "é", "--keys-only", "-w", "json").stdout)
     assert "--layout nested" in store.refused("import", stdin=etcdctl(store.member, "member", "list", "-w", "json").stdout)
     assert "created 0" in store("import", stdin=etcdctl(store.member, "get", "absent", "-w", "json").stdout)
+    limited = etcdctl(store.member, "get", "", "--prefix", "--limit=2", "-w", "json").stdout
+    assert "lacks keys" in store.run("import", stdin=limited).stderr
     for form in (text, json.dumps(json.loads(text), sort_keys=True, indent=2), text.encode("utf-16")):
         etcdctl(store.member, "del", "", "--prefix")
         store("import", stdin=form)
@@ -76,9 +78,10 @@ def test_the_error_names_the_flag_that_decides(store, text, flag, keys):
     ("a: ['x,y']", ["--lists=comma"], "--lists index"),
     ("a: {<<: {b: 1}}", [], "merge keys"),
     ('[{"key": "a", "flags": 0, "value": "?"}]', [], "not base64"),
+    ('{"kvs":[{"key":"app/port","value":"8080"}]}', [], "get --text"),
     (LEASED[:-10], ["--leased=permanent"], "invalid JSON"),
     ("a: 1", ["--layout=zookeeper"], "expecting etcdctl or consul or nested"),
-], ids=range(7))
+], ids=range(8))
 def test_a_faulty_file_changes_nothing(store, text, flags, reason):
     assert reason in store.refused("import", *flags, stdin=text)
     assert store.all() == {}

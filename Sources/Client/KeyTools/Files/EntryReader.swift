@@ -19,10 +19,14 @@ package struct EntryReader {
   private var place = Place.top
   /// Whether all of etcdctl's keys have lacked a value; nil before the first.
   private var lacksValues: Bool?
+  /// Whether all of etcdctl's keys were binary; nil before the first.
+  private var lacksTextKeys: Bool?
   /// Whether there was anything but blanks and comments.
   package private(set) var hasContent = false
   /// The number of Consul's keys with flags, which etcd's keys do not have.
   package private(set) var flaggedCount = 0
+  /// Whether the last response of etcdctl was cut off by a limit.
+  package private(set) var isPartial = false
 
   /// Reads the file from its beginning.
   package init(_ file: TextFile, _ options: ImportOptions) throws {
@@ -103,10 +107,10 @@ package struct EntryReader {
       switch place {
       case .top:
         guard let event = try events.next() else {
-          try checkValues()
+          try checkResponses()
           return nil
         }
-        hasContent = true
+        (hasContent, isPartial) = (true, false)
         place = try place(after: event)
       case .items(let isInResponse):
         switch try events.next() {
@@ -147,7 +151,8 @@ package struct EntryReader {
     case ("kvs", .arrayStart): place = .items(isInResponse: true)
     case ("header", .objectStart):
       while let field = try events.nextField() { _ = try events.nextScalar(of: field) }
-    case ("count", .scalar), ("more", .scalar): break
+    case ("more", .scalar(let word)): isPartial = word.elementsEqual("true".utf8)
+    case ("count", .scalar): break
     default:
       throw TextDefect(
         reason: "the output of `etcdctl get` has no such field \(name.debugDescription); for one "
@@ -167,6 +172,7 @@ package struct EntryReader {
       let item = try KeyItem(events, known: KeyItem.etcdctlFields)
       let entry: KeyEntry = try item.etcdctlEntry()
       lacksValues = lacksValues != false && entry.value.isEmpty
+      lacksTextKeys = lacksTextKeys != false && Self.isBinary(entry.key)
       guard item.isNonzero("lease"), options.leased != .permanent else { return entry }
       guard options.leased == nil else { return nil }
       throw TextDefect(
@@ -177,12 +183,24 @@ package struct EntryReader {
     }
   }
 
-  /// The output of `get --keys-only` would erase the values of its keys.
-  private func checkValues() throws(TextDefect) {
-    guard lacksValues == true, options.layout == nil else { return }
-    throw TextDefect(
-      reason: "no key has a value, as with `get --keys-only`; to import empty values, add "
-        + "--layout etcdctl"
-    )
+  private static func isBinary(_ key: [UInt8]) -> Bool {
+    key.contains { $0 < 0x20 } || String(validating: key, as: UTF8.self) == nil
+  }
+
+  /// The output of `get --keys-only` would erase values, and that of `get --text` may happen to be valid base64.
+  private func checkResponses() throws(TextDefect) {
+    guard options.layout == nil else { return }
+    if lacksTextKeys == true {
+      throw TextDefect(
+        reason: "all keys are binary in base64; if the file is from `get --text`, write it "
+          + "without that flag, and otherwise add --layout etcdctl"
+      )
+    }
+    if lacksValues == true {
+      throw TextDefect(
+        reason: "no key has a value, as with `get --keys-only`; to import empty values, add "
+          + "--layout etcdctl"
+      )
+    }
   }
 }

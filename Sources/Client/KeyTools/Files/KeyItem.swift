@@ -21,7 +21,7 @@ struct KeyItem {
         let advice: String =
           Self.etcdctlFields.contains(name)
           ? "if keys and values are in base64, as from `etcdctl get`, add --layout etcdctl"
-          : "for one key per leaf, add --layout nested"
+          : "an item has `key` and `value`; for one key per leaf instead, add --layout nested"
         throw TextDefect(reason: "unknown field \(name.debugDescription); \(advice)")
       }
       guard fields.updateValue(try events.nextScalar(of: name), forKey: name) == nil else {

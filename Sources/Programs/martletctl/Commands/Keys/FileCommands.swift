@@ -212,6 +212,9 @@ enum FileCommands {
     if entries.flaggedCount > 0 {
       Streams.warn("Warning: \(entries.flaggedCount) keys are imported without their Consul flags")
     }
+    if entries.isPartial {
+      Streams.warn("Warning: \(file.name) was written with --limit, and lacks keys of its range")
+    }
     return seen.count
   }
 
