@@ -120,6 +120,7 @@ struct CoderTests {
       "field retryCount: it is spelled retry_count; use .json(keys: .snakeCase)"
     ),
     (#"{"RetryCount":1}"#, "use CodingKeys"), ("{}", "field retryCount: it is missing"),
+    (#"{"retryCount":1,"user_id":3}"#, "field userID: it is spelled user_id"),
     (#"{"retryCount":256}"#, "field retryCount: the number does not fit into UInt8"),
     (#"{"retryCount":1,"userID":1.5}"#, "field userID: the number does not fit"),
     (#"{"retryCount":"1"}"#, "field retryCount: Expected"), ("hello", "use the coder .text"),
@@ -127,6 +128,25 @@ struct CoderTests {
   func anErrorNamesTheFieldAndTheOption(text: String, advice: String) {
     let message = failure(text, Account.self)
     #expect(message.contains(advice))
+  }
+
+  private struct Renamed: Codable {
+    enum CodingKeys: String, CodingKey {
+      case ttl = "TTL"
+      case userID, userId, line1
+    }
+
+    var ttl, userID, userId, line1: Int?
+  }
+
+  @Test func aFieldIsNeitherDroppedNorRenamed() throws {
+    let snakeCase = PortableJSONCoder(keys: .snakeCase)
+    expectEqual(try recoded(#"{"TTL":2}"#, Renamed.self, snakeCase), #"{"TTL":2}"#)
+    #expect(failure(#"{"userID":1}"#, Renamed.self, snakeCase).contains(".unchanged"))
+    #expect(failure(#"{"line_1":1}"#, Renamed.self, snakeCase).contains("use CodingKeys"))
+    expectEqual(try recoded(#"{"other":0,"userId":1}"#, Renamed.self, .json), #"{"userId":1}"#)
+    expectEqual(try recoded(#"{"Line1":1}"#, Renamed.self, JSONValueCoder()), "{}")
+    expectEqual(try recoded(#"{"1":["AA=="]}"#, [Int: Set<Data>].self, .json), #"{"1":["AA=="]}"#)
   }
 
   @Test func publicTypesPrintTheirBytesAsText() {

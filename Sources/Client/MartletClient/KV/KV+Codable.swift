@@ -1,3 +1,9 @@
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
+
 /// Turns values into bytes and back, for the calls that take and give `Codable` values.
 ///
 /// The default is `PortableJSONCoder` for typed keys, and `JSONValueCoder` elsewhere.
@@ -27,7 +33,12 @@ public struct JSONValueCoder: ValueCoder {
   }
 
   public func decode<Value: Decodable>(_ type: Value.Type, from bytes: [UInt8]) throws -> Value {
-    try PortableJSONCoder(dates: .secondsSince2001).decode(type, from: bytes)
+    do {
+      return try JSONDecoder().decode(type, from: Data(bytes))
+    } catch {
+      // This also reads dates in ISO 8601, and its errors say more.
+      return try PortableJSONCoder(dates: .secondsSince2001).decode(type, from: bytes)
+    }
   }
 }
 

@@ -152,3 +152,11 @@ extension ClusterCredentials.AuthorityStatus: CustomStringConvertible {
 extension Snapshot.Piece: CustomStringConvertible {
   public var description: String { Readable.fields(of: self) }
 }
+
+extension CacheStatus: CustomStringConvertible {
+  public var description: String {
+    guard case .stale(let since, let reason) = self else { return "current" }
+    let seconds: Int64 = since.duration(to: .now).components.seconds
+    return "stale for \(seconds) s" + (reason.map { ": \($0.message)" } ?? "")
+  }
+}

@@ -32,8 +32,8 @@ extension PortableJSONCoder {
       DateFormat(form: .text(zone))
     }
 
-    /// The years 1 to 9999, in seconds since 1970.
-    private static let years: ClosedRange<Double> = -62_135_769_600...253_402_300_800
+    /// The years 1 to 9999 in any time zone, in seconds since 1970.
+    private static let years: ClosedRange<Double> = -62_135_856_000...253_402_387_200
 
     func encode(_ date: Date, to encoder: any Encoder) throws {
       let seconds: Double = date.timeIntervalSince1970
@@ -59,7 +59,9 @@ extension PortableJSONCoder {
       let text = DateText(try container.decode(String.self))
       let zone: TimeZone? = if case .text(let zone) = form { zone } else { nil }
       guard let date = text.date(in: zone ?? .gmt) else {
-        throw container.failure("the text is not a date and time such as 2027-01-02T10:15:30Z")
+        throw container.failure(
+          "the text is not a date and time such as 2027-01-02T10:15:30Z; declare it as String"
+        )
       }
       if text.hasZone, self != .iso8601, self != .secondsSince2001 {
         throw container.failure("the date is a text with a time zone; use .json(dates: .iso8601)")

@@ -6,8 +6,8 @@ import Foundation
 
 /// Wraps Foundation's JSON decoder, to find each field by the name of its property, and to explain a failure.
 ///
-/// Foundation converts snake case in the other direction, so `user_id` would leave an optional `userID` nil. Its error for
-/// a number that does not fit has no field.
+/// Foundation leaves an optional `userID` nil if the field is `UserID`, or even `user_id` with its own snake case, and the
+/// next write drops the field. Its error for a number that does not fit has no field.
 struct FieldDecoder: Decoder {
   private let base: any Decoder
 
@@ -23,9 +23,10 @@ struct FieldDecoder: Decoder {
     do {
       return try decoder.decode(Wrapped<Value>.self, from: data).value
     } catch DecodingError.dataCorrupted(let context)
-      where context.codingPath.isEmpty && context.underlyingError != nil
+      where context.codingPath.isEmpty && context.debugDescription.contains("not valid JSON")
     {
-      let reason: String = "it is not valid JSON; for plain text, use the coder .text"
+      let reason: String =
+        "it is not valid JSON, which has no NaN or Infinity; for plain text, use the coder .text"
       throw DecodingError.dataCorrupted(
         .init(codingPath: [], debugDescription: reason, underlyingError: context.underlyingError)
       )
@@ -84,22 +85,36 @@ struct FieldDecoder: Decoder {
 
     private func name(_ key: Key) -> FieldName {
       let own = FieldName(key.stringValue)
-      return isSnakeCase && !base.contains(own) ? own.snakeCased : own
+      guard isSnakeCase else { return own }
+      // The keys of a dictionary may be any text.
+      return Key(stringValue: "") != nil && base.contains(own) ? own : own.snakeCased
+    }
+
+    /// A field that belongs to no other property, and is probably meant for this one.
+    private func otherSpelling(of key: Key) -> FieldName? {
+      base.allKeys.first {
+        $0.resembles(key) && Key(stringValue: $0.stringValue).map(name) != $0
+      }
     }
 
     private func existing(_ key: Key) throws(DecodingError) -> FieldName {
       let wanted: FieldName = name(key)
       guard !base.contains(wanted) else { return wanted }
       var reason: String = "it is missing; declare it as optional if its writer may omit it"
-      if let found = base.allKeys.first(where: wanted.resembles)?.stringValue {
-        let isSnakeCased: Bool = found == wanted.snakeCased.stringValue
-        let option: String = isSnakeCased ? ".json(keys: .snakeCase)" : "CodingKeys"
-        reason = "it is spelled \(found); use \(option)"
+      if let found = otherSpelling(of: key) {
+        let option: String =
+          switch found {
+          case FieldName(key.stringValue): ".json(keys: .unchanged)"
+          case wanted.snakeCased: ".json(keys: .snakeCase)"
+          default: "CodingKeys"
+          }
+        reason = "it is spelled \(found.stringValue); use \(option)"
       }
       throw .keyNotFound(key, .init(codingPath: codingPath, debugDescription: reason))
     }
 
-    func contains(_ key: Key) -> Bool { base.contains(name(key)) }
+    /// Also true for another spelling, so that an optional property gets the error.
+    func contains(_ key: Key) -> Bool { base.contains(name(key)) || otherSpelling(of: key) != nil }
     func decodeNil(forKey key: Key) throws -> Bool { try base.decodeNil(forKey: existing(key)) }
 
     func decode<Value: Decodable>(_ type: Value.Type, forKey key: Key) throws -> Value {

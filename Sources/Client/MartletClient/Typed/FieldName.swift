@@ -1,5 +1,5 @@
 /// The name of a field in JSON.
-struct FieldName: CodingKey {
+struct FieldName: CodingKey, Equatable {
   let stringValue: String
   var intValue: Int? { nil }
 
@@ -7,8 +7,9 @@ struct FieldName: CodingKey {
   init?(stringValue: String) { self.stringValue = stringValue }
   init?(intValue: Int) { nil }
 
-  /// `http_url_prefix` for `httpURLPrefix`, and `user_ids` for `userIDs`.
+  /// `http_url_prefix` for `httpURLPrefix`, and `user_ids` for `userIDs`. A name such as `TTL` stays.
   var snakeCased: FieldName {
+    guard stringValue.first?.isUppercase == false else { return self }
     let letters: [Character] = Array(stringValue)
     var name: String = ""
     for (index, letter) in letters.enumerated() {
@@ -30,9 +31,13 @@ struct FieldName: CodingKey {
   }
 
   /// Whether the names differ only in case and separators.
-  func resembles(_ other: FieldName) -> Bool {
-    func letters(_ name: String) -> String { name.lowercased().filter { !"_-".contains($0) } }
-    return letters(stringValue) == letters(other.stringValue)
+  func resembles(_ other: some CodingKey) -> Bool {
+    Self.letters(stringValue).elementsEqual(Self.letters(other.stringValue))
+  }
+
+  private static func letters(_ name: String) -> some Sequence<UInt8> {
+    name.utf8.lazy.filter { $0 != UInt8(ascii: "_") && $0 != UInt8(ascii: "-") }
+      .map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 + 32 : $0 }
   }
 }
 

@@ -8,7 +8,7 @@ import Foundation
 ///
 ///     let jobs = TypedPrefix<Job>("jobs/", coder: .json(dates: .unixSeconds, keys: .snakeCase))
 ///
-/// It never guesses: a date in another form than `dates` is an error, which names the option that would read it.
+/// It never guesses: another form of a date, or another spelling of a field, is an error that names the option that would read it.
 public struct PortableJSONCoder: ValueCoder {
   /// How the names of properties are spelled in JSON. The keys of dictionaries stay as they are.
   public struct KeyFormat: Hashable, Sendable {
@@ -16,7 +16,7 @@ public struct PortableJSONCoder: ValueCoder {
 
     /// As in Swift, or in the type's `CodingKeys`.
     public static let unchanged = KeyFormat(isSnakeCase: false)
-    /// `created_at` for `createdAt`, and `user_id` for `userID`.
+    /// `created_at` for `createdAt`, and `user_id` for `userID`. A name that begins with a capital letter stays as it is.
     public static let snakeCase = KeyFormat(isSnakeCase: true)
   }
 
@@ -45,8 +45,6 @@ public struct PortableJSONCoder: ValueCoder {
   public func decode<Value: Decodable>(_ type: Value.Type, from bytes: [UInt8]) throws -> Value {
     let decoder = JSONDecoder()
     decoder.dateDecodingStrategy = .custom { [dates] in try dates.decode(from: $0) }
-    // Foundation alone is faster, but its errors say less.
-    if keys == .unchanged, let value = try? decoder.decode(type, from: Data(bytes)) { return value }
     return try FieldDecoder.decode(type, from: Data(bytes), keys: keys, with: decoder)
   }
 }
