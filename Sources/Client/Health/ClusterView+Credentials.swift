@@ -8,11 +8,12 @@ extension ClusterView {
   /// `own` is the serial number of this client's certificate, which is reported separately.
   func credentialProblems(now: Int64, except own: String?) -> [Problem] {
     let lacking = members.compactMap(lackingCredentials)
-    guard let authorities, standby == nil else { return lacking }
+    guard let authorities else { return lacking }
     let expiring = authorities.expiring.filter { $0.certificate?.serial != own }
-      .compactMap { Problem($0, now: now) }
-    return lacking + rotationProblems(authorities)
-      + Array(expiring.prefix(Self.namedMax))
+      .compactMap { Problem($0, now: now) }.prefix(Self.namedMax)
+    // A certificate that a standby has not seen may be in use at the primary.
+    guard standby == nil else { return lacking + expiring.filter { $0.severity != .note } }
+    return lacking + rotationProblems(authorities) + Array(expiring)
       + recoveryProblems(authorities)
   }
 

@@ -20,7 +20,7 @@ extension Problem {
     let expiry: String = Wording.expiry(notice.expires, now: now)
     let severity: Severity = state.needsAction ? .warning : .note
     if let ownFile {
-      let remedy: Remedy = Self.renewal(of: notice.user, in: ownFile, isManaged: isManaged)
+      let remedy: Remedy = Self.renewal(of: notice, in: ownFile, isManaged: isManaged)
       self.init(
         .clientCertificateExpiring,
         severity,
@@ -43,8 +43,12 @@ extension Problem {
     )
   }
 
-  private static func issueCommand(_ user: String) -> String {
-    "martletctl user certificate \(Wording.argument(user, or: "NAME")) --force"
+  /// Keeps the validity, unless it is the default of a year.
+  private static func issueCommand(_ notice: Martletpb.CertificateNotice) -> String {
+    let seconds: Int128 = Int128(notice.expires) - Int128(notice.certificate?.issued ?? 0)
+    let hours: Int128 = max(1, (seconds + 1800) / 3600)
+    return "martletctl user certificate \(Wording.argument(notice.user, or: "NAME")) --force"
+      + (hours == 365 * 24 ? "" : " --ttl \(hours)h")
   }
 
   private static func remedies(for notice: Martletpb.CertificateNotice) -> [Remedy] {
@@ -53,25 +57,33 @@ extension Problem {
       notice.hasSuccessor
       ? "A later certificate exists. Give it to the client that still uses this one, and restart that client; this problem ends within ten minutes. Or issue another:"
       : "Issue a new one, and give it to the client:"
-    return [
-      .init(text, issueCommand(notice.user)),
-      .init("If it is no longer needed, run `martletctl certificate revoke \(serial)` instead."),
-    ]
+    // The cluster may have no record to revoke.
+    let mayBeUnrecorded: Bool =
+      notice.certificate?.isDiscovered == true && notice.lastUsed > notice.expires
+    let alternative: String =
+      mayBeUnrecorded
+      ? "stop the client instead; this problem ends a day later"
+      : "run `martletctl certificate revoke \(serial)` instead"
+    return [.init(text, issueCommand(notice)), .init("If it is no longer needed, \(alternative).")]
   }
 
-  private static func renewal(of user: String, in file: String, isManaged: Bool?) -> Remedy {
+  private static func renewal(
+    of notice: Martletpb.CertificateNotice,
+    in file: String,
+    isManaged: Bool?
+  ) -> Remedy {
     let replaced: String =
       file.isEmpty ? "the certificate in the configuration file" : Wording.printable(file)
     let replace: String = "Replace \(replaced) and its key."
     guard isManaged != false else { return .init(replace) }
     let lead: String =
       isManaged == nil ? "\(replace) In a managed cluster, this" : "\(replace) This"
-    guard user != "root" || !file.isEmpty else {
+    guard notice.user != "root" || !file.isEmpty else {
       return .init("\(lead) writes a new file on a member's machine:", Remedy.adminConfigCommand)
     }
     return .init(
       "\(lead) command of an administrator issues a new one:",
-      issueCommand(user) + (file.isEmpty ? " --output-config FILE" : "")
+      issueCommand(notice) + (file.isEmpty ? " --output-config FILE" : "")
     )
   }
 }

@@ -134,6 +134,11 @@ import Testing
     #expect(following.health == .healthy && following.quorumExplanation == nil)
     #expect(following.text().contains("at revision 42"))
     #expect(Assessment(view, ClusterView("a", "b", "c")).verdict == "Healthy: 3 of 3 members")
+    var rejecting = view
+    rejecting.authorities = .init(expiring: [
+      .init(certificate: .init(expires: testTime - 1), lastUsed: testTime)
+    ])
+    #expect(Assessment(rejecting).verdict.hasSuffix("a client is locked out"))
     view.members[0].report?.standby?.failure = "wrong key"
     #expect(Assessment(view).verdict == "Degraded: the standby cannot follow the backup")
   }

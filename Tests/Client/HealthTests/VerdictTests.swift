@@ -309,7 +309,11 @@ import Testing
       [EndpointResult("e", .view(ClusterView("a") { $0.isManaged = true }))],
       certificate: .init(
         file: "c.pem",
-        record: .init(user: "alice", expires: testTime + days * 86_400)
+        record: .init(
+          user: "alice",
+          issued: testTime + (days - 365) * 86_400,
+          expires: testTime + days * 86_400
+        )
       ),
       now: testTime
     )

@@ -109,7 +109,25 @@ def test_a_configuration_for_a_month_and_a_certificate_for_hours(tmp_path):
         done = cluster.ctl(f"--config={config}", "status", check=False)
         assert done.returncode == 1
         for text in (done.stdout, done.stderr):
-            assert "martletctl user certificate carol --force --output-config FILE" in text and "admin-config" not in text
+            assert "martletctl user certificate carol --force --ttl 720h --output-config FILE" in text and "admin-config" not in text
+
+
+def test_a_lock_out_outlasts_the_record_of_its_certificate(tmp_path):
+    with AgingCluster(1, tmp_path) as cluster, contextlib.ExitStack() as stack:
+        add_user(cluster, "brief")
+        brief, errors = issue(cluster, "brief", tmp_path, "--ttl=1h"), tmp_path / "errors"
+        cluster.ctl("put", "load/k", "v")
+        watcher = subprocess.Popen(
+            [*cluster.prefix, program("martletctl"), *brief.flags, f"--endpoints={cluster.members[0].endpoint}", "watch", "load/k", "--rev=1"],
+            stdout=subprocess.PIPE, stderr=stack.enter_context(errors.open("w")), env=environment(tmp_path))
+        stack.callback(stack.enter_context(watcher).kill)
+        assert watcher.stdout.readline() == b"PUT\n"
+        cluster.pass_days(9)
+        issue(cluster, "root", tmp_path / "root")
+        assert not listed(cluster, "certificate", "--user=brief")
+        Operator(cluster).wait_for_problem("a client is locked out", "stop the client")
+        assert cluster.states("brief") == {"locked-out"}
+        eventually("the watcher's message", lambda: "certificate has expired" in errors.read_text())
 
 
 @pytest.mark.parametrize(("size", "quarters"), [(1, 1), pytest.param(3, 13, marks=pytest.mark.exhaustive)])

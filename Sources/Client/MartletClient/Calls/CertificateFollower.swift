@@ -25,11 +25,19 @@ struct CertificateFollower {
   func run() async {
     var known: CertificateSummary? = firstCertificate
     var outdated: Set<String> = []
+    var wasExpired: Bool = false
     while await Background.sleep(for: Self.interval) {
       await tls.refresh(within: nil)
       if case let current = tls.current.certificates.presented.first, current != known {
         known = current
         outdated = Set(caller.endpoints.names)
+      }
+      // A watch keeps reconnecting, and would show no error.
+      let isExpired: Bool = known.map { $0.notAfter < WallClock.seconds() } ?? false
+      if !exchange(&wasExpired, with: isExpired), isExpired {
+        caller.configuration.logger.error(
+          "the client certificate has expired; new connections fail until it is replaced"
+        )
       }
       for endpoint in caller.endpoints.current where outdated.contains(endpoint.name) {
         if await reconnect(endpoint) { outdated.remove(endpoint.name) }

@@ -70,11 +70,13 @@ package final class CredentialKeeper: Sendable {
   /// The client certificates that were used most recently at this member.
   package var certificateUses: [Martletpb.CertificateUse] {
     let uses = renewer.certificateUses.sorted { $0.lastUsed > $1.lastUsed }
+    let state: Martletpb.AuthorityState? = member.status.credentials.authorities
     return uses.prefix(Martletpb.CredentialTable.certificateCountMax).map {
       .init(
         serial: $0.certificate.serial,
         lastUsed: Int64($0.lastUsed),
-        isConnected: $0.isConnected
+        isConnected: $0.isConnected,
+        expired: $0.lastUsed > $0.certificate.notAfter ? state?.record(of: $0.certificate) : nil
       )
     }
   }

@@ -16,6 +16,8 @@ extension Martletpb.CredentialTable {
   private struct Successors {
     var firstIssue: Int64
     var lastUse: Int64
+    /// Whether one of them is not due for renewal itself.
+    var areFresh: Bool
   }
 
   /// The time that a client may take to notice the files of a successor.
@@ -61,8 +63,10 @@ extension Martletpb.CredentialTable {
     countsEarlierUses: Bool = false
   ) -> [Martletpb.CertificateNotice] {
     let bySerial = Dictionary(grouping: uses, by: \.serial)
-    let records = certificates.filter {
-      $0.revoked == 0 && auth.user(AuthName($0.user.utf8)) != nil
+    var serials: Set<String> = []
+    let records = (certificates + uses.compactMap(\.expired)).filter {
+      serials.insert($0.serial).inserted && $0.revoked == 0
+        && auth.user(AuthName($0.user.utf8)) != nil
     }
     var successors: [Holder: Successors] = [:]
     var needed: [Martletpb.CertificateNotice] = []
@@ -75,15 +79,17 @@ extension Martletpb.CredentialTable {
         certificate: record,
         isConnected: own.contains(where: \.isConnected),
         lastUsed: own.map(\.lastUsed).max() ?? 0,
-        hasSuccessor: later != nil
+        hasSuccessor: later?.areFresh == true
       )
+      let state = ClientCertificateState(notice, now: now)
       if record.expires >= now {
         successors[holder] = Successors(
           firstIssue: min(later?.firstIssue ?? .max, record.issued),
-          lastUse: max(later?.lastUse ?? 0, notice.lastUsed)
+          lastUse: max(later?.lastUse ?? 0, notice.lastUsed),
+          areFresh: notice.hasSuccessor || state == .valid
         )
       }
-      guard ClientCertificateState(notice, now: now) != .expired else { continue }
+      guard state != .expired else { continue }
       if let later, !notice.isConnected {
         // A member has replaced the only intended copy of its administrator's certificate.
         let isRecent: Bool = !holder.isMember && notice.lastUsed > now - Self.recentSeconds

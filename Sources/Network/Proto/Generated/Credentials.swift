@@ -1136,7 +1136,7 @@ extension Martletpb {
     /// The time of the certificate's last use, in seconds since 1970; 0 if unused since the members started. A
     /// connection that is rejected because the certificate has expired counts as a use.
     public var lastUsed: Int64 = 0
-    /// Whether the user has a valid certificate that expires later. Releases up to 0.6.0 leave it false.
+    /// Whether the user has a later certificate that is not due for renewal. Releases up to 0.6.0 leave it false.
     public var hasSuccessor: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1192,7 +1192,7 @@ extension Martletpb.CertificateNotice {
     /// connection that is rejected because the certificate has expired counts as a use.
     @inlinable public var lastUsed: Int64 { raw.pointee.last_used }
 
-    /// Whether the user has a valid certificate that expires later. Releases up to 0.6.0 leave it false.
+    /// Whether the user has a later certificate that is not due for renewal. Releases up to 0.6.0 leave it false.
     @inlinable public var hasSuccessor: Bool { raw.pointee.has_successor != 0 }
   }
 }
@@ -2146,16 +2146,20 @@ extension Martletpb {
     public var lastUsed: Int64 = 0
     /// Whether a client has an open connection with the certificate.
     public var isConnected: Bool = false
+    /// Set if the certificate was presented after its expiry, because the cluster may no longer have its record.
+    public var expired: Martletpb.CertificateRecord? = nil
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
       serial: String = "",
       lastUsed: Int64 = 0,
-      isConnected: Bool = false
+      isConnected: Bool = false,
+      expired: Martletpb.CertificateRecord? = nil
     ) {
       self.serial = serial
       self.lastUsed = lastUsed
       self.isConnected = isConnected
+      self.expired = expired
     }
 
     public init() {}
@@ -2193,6 +2197,12 @@ extension Martletpb.CertificateUse {
 
     /// Whether a client has an open connection with the certificate.
     @inlinable public var isConnected: Bool { raw.pointee.is_connected != 0 }
+
+    /// Set if the certificate was presented after its expiry, because the cluster may no longer have its record.
+    @inlinable public var expired: Martletpb.CertificateRecord.View? {
+      guard let pointer = raw.pointee.expired else { return nil }
+      return Martletpb.CertificateRecord.View(raw: pointer)
+    }
   }
 }
 
@@ -2201,6 +2211,7 @@ extension Martletpb.CertificateUse: WireMessage {
     serial = String(decoding: view.serial, as: UTF8.self)
     lastUsed = view.lastUsed
     isConnected = view.isConnected
+    expired = view.expired.map { Martletpb.CertificateRecord($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__CertificateUse> {
@@ -2208,6 +2219,7 @@ extension Martletpb.CertificateUse: WireMessage {
     raw.pointee.serial = arena.copy(serial)
     raw.pointee.last_used = lastUsed
     raw.pointee.is_connected = isConnected ? 1 : 0
+    if let expired { raw.pointee.expired = expired.build(in: arena) }
     return raw
   }
 }

@@ -61,11 +61,8 @@ struct ConnectionSettings {
     configuration.keepaliveTimeout = keepaliveTimeout
     if responseBytesMax > 0 { configuration.responseBytesMax = responseBytesMax }
     if requestBytesMax > 0 { configuration.requestBytesMax = requestBytesMax }
-    if isDebugging {
-      var logger = Logger(label: "martletctl") { StreamLogHandler.standardError(label: $0) }
-      logger.logLevel = .trace
-      configuration.logger = logger
-    }
+    configuration.logger = Logger(label: "martletctl") { StreamLogHandler.standardError(label: $0) }
+    configuration.logger.logLevel = isDebugging ? .trace : .error
     do throws(ClientError) {
       return try Client(configuration)
     } catch {

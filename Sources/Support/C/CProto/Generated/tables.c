@@ -746,8 +746,9 @@ static const martlet_field fields_121[] = {  // martletpb.CertificateUse
   {1, MARTLET_STRING, 0, 0, NULL, "serial", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "lastUsed", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "isConnected", 0},
+  {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[119], "expired", 0},
 };
-static const uint8_t lookup_121[] = {0, 1, 2, 3};
+static const uint8_t lookup_121[] = {0, 1, 2, 3, 4};
 
 static const martlet_field fields_122[] = {  // martletpb.ChangeOrigin
   {1, MARTLET_INT64, 0, 0, NULL, "time", 0},
@@ -1553,7 +1554,7 @@ const martlet_message martlet_messages[215] = {
   {&martletpb__certificate_notice__descriptor, fields_118, lookup_118, 5, 4},
   {&martletpb__certificate_record__descriptor, fields_119, lookup_119, 10, 9},
   {&martletpb__certificate_report__descriptor, fields_120, lookup_120, 6, 5},
-  {&martletpb__certificate_use__descriptor, fields_121, lookup_121, 4, 3},
+  {&martletpb__certificate_use__descriptor, fields_121, lookup_121, 5, 4},
   {&martletpb__change_origin__descriptor, fields_122, lookup_122, 4, 3},
   {&martletpb__cluster_report_request__descriptor, NULL, NULL, 0, 0},
   {&martletpb__cluster_report_response__descriptor, fields_124, lookup_124, 91, 10},
