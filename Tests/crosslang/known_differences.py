@@ -81,7 +81,7 @@ DIFFERENCES = [
                                     and "permission denied" not in repr(theirs.answers))),
     Difference(
         "a nested or empty `Txn` without permission", "executed", "rejected",
-        "every operation in a call needs permission",
+        "every operation needs permission, and an empty call would reveal the revision",
         lambda call, ours, theirs: (call.method.name == "Txn" and is_refused(ours) and not is_refused(theirs)
                                     and all_is_nested(call.messages[0]))),
     Difference(
@@ -117,10 +117,6 @@ DIFFERENCES = [
         lambda call, ours, theirs: (call.method.name == "MemberUpdate"
                                     and ours.text == "etcdserver: given member URLs are invalid")),
     Difference(
-        "`HashKV` at the compacted revision itself", "served", "rejected", "as in 3.4",
-        lambda call, ours, theirs: (call.method.name == "HashKV" and theirs.succeeded
-                                    and "has been compacted" in ours.text)),
-    Difference(
         "a put in a nested `Txn` during a NOSPACE alarm", "executed", "rejected", "it would need space",
         lambda call, ours, theirs: (call.method.name == "Txn" and theirs.succeeded
                                     and ours.text == NO_SPACE)),
@@ -131,7 +127,7 @@ DIFFERENCES = [
                                     and "failed to unmarshal the received message" in theirs.text)),
     Difference(
         "`MemberRemove` of the only member", "rejected, code Unknown", "rejected, FailedPrecondition",
-        "other calls return this error with that code",
+        "the code that etcd's API defines for this error",
         lambda call, ours, theirs: call.method.name == "MemberRemove" and ours.text == theirs.text),
     Difference(
         "`Downgrade`", "from 3.5 to 3.4", "from 3.7 to 3.6", "Martlet's cluster version is 3.7",

@@ -123,6 +123,8 @@ class Run:
                 shown = shown.replace(written, name)
             # Sentences and tables pad short IDs.
             shown = re.sub(f" +{name}", f" {name}", shown)
+        # etcdctl says this since 3.6.
+        shown = shown.replace("added as learner to", "added to")
         # Members are in the order of their IDs.
         shown = re.sub(r'(?<=ETCD_INITIAL_CLUSTER=")[^"]*',
                        lambda found: ",".join(sorted(found[0].split(","))), shown)

@@ -258,8 +258,8 @@ def test_peers_as_etcd():
                               ("etcd_network_peer_received_bytes_total", "From")):
             for other in others:
                 assert value(ours, metric, **{label: other}) > 0, (metric, other)
-        for metric in ("etcd_network_active_peers", "etcd_network_known_peers"):
-            assert value(ours, metric, Local=own) == 2
+        assert value(ours, "etcd_network_active_peers", Local=own) == 2
+        assert value(ours, "etcd_network_known_peers", Local=own) == 3
         # One goes: it is not active any more, which counts as a disconnection.
         gone = next(member for member in martlet.members if member is not leader)
         identity = martlet.id_of(gone)

@@ -31,7 +31,7 @@ REQUESTS = {
 # Where Martlet is stricter than both, and why.
 HOLE = "etcd serves it to more until 3.5.27; later releases refuse"
 STRICTER = {
-    "KV.Compact": ("root", HOLE), "Lease.LeaseLeases": ("root", HOLE),
+    "KV.Compact": ("root", HOLE), "Lease.LeaseLeases": ("user", HOLE),
     "Lease.LeaseGrant": ("user", HOLE),
     "Lease.LeaseKeepAlive": ("user", HOLE), "Lease.LeaseTimeToLive": ("user", HOLE),
     "Cluster.MemberList": ("user", HOLE), "Maintenance.Status": ("user", HOLE),

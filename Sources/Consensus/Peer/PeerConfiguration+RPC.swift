@@ -24,6 +24,7 @@ extension PeerConfiguration {
     tls: PeerTLS?
   ) throws(MissingTLSError) -> RPCClientConfiguration {
     var rpc = try Self.client(for: url, tls: tls?.client, connectTimeout: connectTimeout)
+    rpc.sourceAddress = sourceAddress
     rpc.keepaliveInterval = keepaliveInterval
     rpc.keepaliveTimeout = keepaliveTimeout
     return rpc

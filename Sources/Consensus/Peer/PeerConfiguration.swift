@@ -64,6 +64,8 @@ package struct PeerConfiguration: Sendable {
   package var listeningKeepaliveTimeout = TimeAmount.seconds(5)
   /// Whether several processes may listen on the peer port (SO_REUSEPORT).
   package var reusesPort = false
+  /// See `RPCClientConfiguration.sourceAddress`.
+  package var sourceAddress: String?
 
   package init(clusterID: ClusterID, memberID: MemberID, serverVersion: String) {
     self.clusterID = clusterID

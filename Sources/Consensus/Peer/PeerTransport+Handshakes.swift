@@ -30,6 +30,7 @@ extension PeerTransport {
         _ = try await Self.clusterState(
           at: url,
           tls: peer.tls?.client,
+          from: configuration.sourceAddress,
           timeout: Duration(Self.probeTimeout)
         )
       }

@@ -382,11 +382,13 @@ package final class PeerTransport: Sendable {
     at url: ServerURL,
     _ request: Martletpb.ClusterStateRequest = .init(),
     tls: ReloadingClientTLS?,
+    from sourceAddress: String? = nil,
     timeout: Duration
   ) async throws(RPCError) -> Martletpb.ClusterStateResponse {
-    let rpc: RPCClientConfiguration
+    var rpc: RPCClientConfiguration
     do {
       rpc = try PeerConfiguration.client(for: url, tls: tls, connectTimeout: TimeAmount(timeout))
+      rpc.sourceAddress = sourceAddress
     } catch {
       throw RPCError(.unavailable(error.description), mayHaveBeenProcessed: false)
     }

@@ -2,6 +2,7 @@ import MartletBase
 package import MartletMembership
 package import MartletReplica
 import MartletThreads
+import NIOCore
 
 // Values that follow from the flags.
 extension ServerConfiguration {
@@ -18,10 +19,20 @@ extension ServerConfiguration {
     maxFeatureLevel > 0 ? min(FeatureLevel(UInt64(maxFeatureLevel)), .supported) : .supported
   }
 
-  var dataDirectoryPath: String { dataDirectory.isEmpty ? "\(name).etcd" : dataDirectory }
+  package var dataDirectoryPath: String { dataDirectory.isEmpty ? "\(name).etcd" : dataDirectory }
+
+  /// The source address of connections to peers, chosen as in etcd; nil leaves it to the kernel.
+  package var peerSourceAddress: String? {
+    guard FeatureGates.isOn(FeatureGates.setMemberLocalAddress, in: featureGates) else {
+      return nil
+    }
+    let urls: [ServerURL] = initialAdvertisePeerURLs.compactMap { try? ServerURL($0) }.sorted()
+    return urls.lazy.compactMap { try? SocketAddress(ipAddress: $0.host, port: 0).ipAddress }
+      .first { !$0.hasPrefix("127.") && !["::1", "::", "0.0.0.0"].contains($0) }
+  }
 
   /// Nil when there is no limit.
-  var quotaBytes: Int? {
+  package var quotaBytes: Int? {
     guard quotaBackendBytes >= 0 else { return nil }
     return quotaBackendBytes == 0 ? ResolvedConfiguration.quotaBytesDefault : quotaBackendBytes
   }

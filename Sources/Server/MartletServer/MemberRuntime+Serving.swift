@@ -149,6 +149,7 @@ extension MemberRuntime {
     OperatorEndpoints(
       member: local,
       standby: context.standby,
+      space: context.space,
       metrics: MetricsPage(
         recorded: context.metrics,
         collector: MemberCollector(

@@ -104,6 +104,7 @@ extension PeerConfiguration {
     listeningKeepaliveTimeout = TimeAmount(source.raftReadTimeout)
     leaderPriority = source.leaderPriority
     reusesPort = source.socketReusePort
+    sourceAddress = source.peerSourceAddress
     advertisedURLs = source.givenPeerURLs
     levels = PeerLevels(offered: source.offeredLevel)
   }

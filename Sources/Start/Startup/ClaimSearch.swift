@@ -120,6 +120,7 @@ final class ClaimSearch: Sendable {
             at: url,
             request,
             tls: tls?.client,
+            from: configuration.source.peerSourceAddress,
             timeout: Self.timeout
           )
           let isOwn: Bool =

@@ -160,7 +160,7 @@ private let histories: [(name: String, steps: [Step])] = [
     try harness.put("a", "2")
     try harness.compact(2)
     #expect(throws: StoreError.compacted) { try harness.hashKV(1) }
-    #expect(throws: StoreError.compacted) { try harness.hashKV(2) }
+    #expect(try harness.hashKV(2).hashRevision == Revision(2))
     #expect(throws: StoreError.futureRevision) { try harness.hashKV(4) }
     #expect(try harness.hashKV(3).hashRevision == Revision(3))
     #expect(try harness.hashKV(0).hashRevision == Revision(3))

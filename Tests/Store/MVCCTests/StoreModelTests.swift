@@ -274,7 +274,7 @@ enum Outcome<Answer: Equatable>: Equatable {
     for revision in max(1, naive.compacted - 1)...(naive.current + 1) {
       let got = try Outcome { try harness.hashKV(revision) }
       let expected = try Outcome { () throws -> RevisionHash in
-        if revision <= naive.compacted { throw StoreError.compacted }
+        if revision < naive.compacted { throw StoreError.compacted }
         if revision > naive.current { throw StoreError.futureRevision }
         return RevisionHash(
           hash: naiveCRC32C(naive.hashInput(upTo: revision)),

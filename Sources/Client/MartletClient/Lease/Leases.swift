@@ -139,7 +139,7 @@ public struct Leases: Sendable {
     )
   }
 
-  /// Returns the IDs of all leases in the cluster.
+  /// Returns the IDs of all leases in the cluster. The user must be allowed to read all leased keys.
   public func list() async throws(ClientError) -> [LeaseID] {
     let response = try await scope.call("Lease/LeaseLeases", .read) {
       attempt async throws(RPCError) in

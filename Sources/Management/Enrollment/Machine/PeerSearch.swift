@@ -92,6 +92,7 @@ package struct PeerSearch: Sendable {
       let state = try? await PeerTransport.clusterState(
         at: url,
         tls: tls?.client,
+        from: member.peers.configuration.sourceAddress,
         timeout: Self.timeout
       ),
       state.clusterID == member.clusterID.rawValue

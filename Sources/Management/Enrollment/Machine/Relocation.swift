@@ -97,6 +97,7 @@ package final class Relocation: Sendable {
         at: url,
         request,
         tls: tls?.client,
+        from: member.peers.configuration.sourceAddress,
         timeout: Self.timeout
       )
       if let report = state?.holderReport,

@@ -42,6 +42,8 @@ package struct RPCClientConfiguration: Sendable {
   package var setup: ChannelSetup?
   /// Nil: every connection takes the addresses of a name in the order of the resolver.
   package var rotation: AddressRotation?
+  /// The IP address from which TCP connections leave; nil leaves it to the kernel.
+  package var sourceAddress: String?
 
   package init() {}
 
@@ -116,12 +118,17 @@ package final class ClientLoopConnection: HTTP2Delegate, @unchecked Sendable {
     attempt: ConnectionAttempt? = nil
   ) -> EventLoopFuture<ClientLoopConnection> {
     let deadline = NIODeadline.now() + configuration.http2.handshakeTimeout
-    let bootstrap = ClientBootstrap.dialing(on: eventLoop, rotation: configuration.rotation)
+    var bootstrap = ClientBootstrap.dialing(on: eventLoop, rotation: configuration.rotation)
       .connectTimeout(configuration.connectTimeout)
       .channelOption(.maxMessagesPerRead, value: 4)
       .channelInitializer { channel in
         channel.eventLoop.makeCompletedFuture { try configuration.setup?(channel) }
       }
+    if case .host = address, let source = configuration.sourceAddress,
+      let local = try? SocketAddress(ipAddress: source, port: 0)
+    {
+      bootstrap = bootstrap.bind(to: local)
+    }
     let channel =
       switch address {
       case .host(let host, let port):

@@ -10,6 +10,7 @@ import MartletTelemetry
 struct Probes {
   let member: LocalMember
   let standby: Standby?
+  let space: SpaceMonitor
   let metrics: MemberMetrics
 
   /// A path with several checks, each of which also has a path of its own below it.
@@ -54,7 +55,8 @@ struct Probes {
 
   /// The first raised alarm that is not excluded, by its name in etcd.
   private func alarm(excluding excluded: Set<String>) -> String? {
-    let alarms = member.status.alarms.alarms.map { "\($0.type)" }
+    let alarms =
+      member.status.alarms.alarms.map { "\($0.type)" } + (space.rejectsWrites ? ["NOSPACE"] : [])
     return alarms.first { !excluded.contains($0) }.map {
       ["NOSPACE", "CORRUPT"].contains($0) ? $0 : "UNKNOWN"
     }

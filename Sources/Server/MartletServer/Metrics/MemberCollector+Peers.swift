@@ -20,12 +20,14 @@ extension MemberCollector {
     func pairs(_ value: (PeerTraffic) -> some MetricValue) -> [MetricSample] {
       peers.flatMap { value($0.traffic).labeled(["Local": local, "Remote": "\($0.peer)"]) }
     }
-    let known = member.local.others.flatMap { 1.labeled(["Local": local, "Remote": "\($0)"]) }
+    let known = ([member.memberID] + member.local.others).flatMap {
+      1.labeled(["Local": local, "Remote": "\($0)"])
+    }
     var received = BucketHistogram(bounds: .doubling(from: 0.1, count: 10))
     for peer in peers { received.add(peer.traffic.snapshotReceiveTimes.withLock { $0 }) }
     return [
       .gauge("etcd_network_known_peers", known)
-        .help("Always 1, for each other member of the cluster."),
+        .help("Always 1, for each member of the cluster."),
       .gauge("etcd_network_active_peers", pairs { $0.isActive.load(ordering: .relaxed) })
         .help("Whether the peer is connected (1 or 0)."),
       .gauge("martlet_peer_handshakes_failing", member.local.peers.handshakeFailures.count)

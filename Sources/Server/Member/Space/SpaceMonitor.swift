@@ -84,6 +84,9 @@ package final class SpaceMonitor: Sendable {
     wakeUps.post(())
   }
 
+  /// Whether this member rejects writes for lack of space, also before its alarm is committed.
+  package var rejectsWrites: Bool { alarms.withLock { $0.hasOwnAlarm } && quota.isFull }
+
   package func noteDefragmentation() {
     alarms.withLock { $0.noteDefragmentation() }
   }

@@ -62,6 +62,7 @@ enum MethodAccess {
     "/etcdserverpb.Lease/LeaseRevoke": .user,
     "/etcdserverpb.Lease/LeaseKeepAlive": .user,
     "/etcdserverpb.Lease/LeaseTimeToLive": .user,
+    "/etcdserverpb.Lease/LeaseLeases": .user,
     "/etcdserverpb.Cluster/MemberList": .user,
     "/etcdserverpb.Maintenance/Status": .user,
     // Any user may list alarms. Raising or clearing one requires root, which is checked when it is

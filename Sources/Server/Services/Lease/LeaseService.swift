@@ -123,8 +123,19 @@ final class LeaseKeepingService: LeaseService, @unchecked Sendable {
     _ request: IncomingMessage<Etcdserverpb.LeaseLeasesRequest.View>,
     _ call: ServerCall
   ) {
-    guard let stamp = loop.admit(call, { _ in true }) else { return }
-    answer(.leaseList, isLong: leases.count > Self.itemsOnLoopMax, call, stamp)
+    var restricted: UserAccess?
+    let stamp = loop.admit(call) { user in
+      if !user.isRoot { restricted = user }
+      return true
+    }
+    guard let stamp else { return }
+    // The reader pool checks the permission, because that visits all leased keys.
+    answer(
+      .leaseList(restricted),
+      isLong: restricted != nil || leases.count > Self.itemsOnLoopMax,
+      call,
+      stamp
+    )
   }
 
   private func answer(

@@ -1,5 +1,6 @@
 import MartletAuth
 import MartletBase
+import MartletLease
 import MartletMVCC
 import MartletProto
 import MartletRPCServer
@@ -18,7 +19,8 @@ enum ReadRequest: Sendable {
   /// The times of a lease, and its keys if wanted: those that the user may read, or all of them while
   /// authentication is off.
   case leaseTimes(LeaseID, withKeys: Bool, UserAccess?)
-  case leaseList
+  /// With a user who must be allowed to read all leased keys.
+  case leaseList(UserAccess?)
   /// Answered by this closure, on the event loop.
   case onLoop(@Sendable (ServerCall) -> Void)
 
@@ -45,6 +47,14 @@ enum ReadRequest: Sendable {
       member.encodeLeaseList(into: &reply)
     case .range, .rangeStream, .txn, .onLoop:
       preconditionFailure("not a read for the pool: \(self)")
+    }
+  }
+
+  /// The part of the permission check that is too long for an event loop.
+  func isPermitted(at member: MemberContext) -> Bool {
+    guard case .leaseList(let user?) = self else { return true }
+    return member.leases.all().allSatisfy { lease in
+      member.leases.forEachKey(of: lease) { user.permitsReading($0) }
     }
   }
 

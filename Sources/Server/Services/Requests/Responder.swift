@@ -118,6 +118,9 @@ final class Responder: @unchecked Sendable {
     let cancellation = cancellationFlag(of: id)
     let submitted = shared.readers.submitShort { _ in
       if cancellation.isSet { return }
+      guard request.isPermitted(at: shared) else {
+        return self.withPooledRead(id) { $0.finish(RPCStatus(.permissionDenied)) }
+      }
       var reply = ByteWriter(capacity: Self.scratchCapacity)
       request.answer(from: shared, into: &reply)
       if let stamp, shared.auth.hasOutdated(stamp) {

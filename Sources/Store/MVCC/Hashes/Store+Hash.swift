@@ -30,7 +30,7 @@ extension Store {
   ///
   /// CRC32C over "key" and then, in order, each revision and its stored pair; at or below the
   /// compacted revision, only of pairs that still exist at `revision`.
-  /// Throws `.compacted` for a revision not above the compacted one, `.futureRevision`, `.corrupt`, and
+  /// Throws `.compacted` for a revision below the compacted one, `.futureRevision`, `.corrupt`, and
   /// `.unreadable` once `isCancelled` returns true.
   package func hashKV(
     revision: Revision,
@@ -38,7 +38,7 @@ extension Store {
     isCancelled: () -> Bool = { false }
   ) throws(StoreError) -> RevisionHash {
     try withReadContext(reader) { context throws(StoreError) in
-      if revision.rawValue > 0 && revision.rawValue <= context.compacted { throw .compacted }
+      if revision.rawValue > 0 && revision.rawValue < context.compacted { throw .compacted }
       if revision.rawValue > context.revision { throw .futureRevision }
       let wanted = revision.rawValue > 0 ? revision.rawValue : context.revision
       let ranges = rangeCompactions.all

@@ -193,7 +193,7 @@ struct MemberAuthTests {
         ),
         ("txn", { _ = try await kv.txn(.init(), options: $0) }, true),
         ("compact", { _ = try await kv.compact(.init(revision: 1), options: $0) }, false),
-        ("leases", { _ = try await leases.leaseLeases(.init(), options: $0) }, false),
+        ("leases", { _ = try await leases.leaseLeases(.init(), options: $0) }, true),
         ("member list", { _ = try await cluster.memberList(.init(), options: $0) }, true),
         ("member add", { _ = try await cluster.memberAdd(.init(), options: $0) }, false),
         ("member remove", { _ = try await cluster.memberRemove(.init(), options: $0) }, false),

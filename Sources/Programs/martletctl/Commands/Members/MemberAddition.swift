@@ -56,7 +56,8 @@ struct MemberAddition {
     let id = response.member?.id ?? 0
     let members = await MemberRoster.extending(response.members, connection)
     printer.message(response) {
-      Streams.print(MemberCommands.sentence(id, "added to", response.header) + "\n")
+      let verb: String = response.member?.isLearner == true ? "added as learner to" : "added to"
+      Streams.print(MemberCommands.sentence(id, verb, response.header) + "\n")
       Self.printSettings(name: name, id: id, members)
     }
   }
