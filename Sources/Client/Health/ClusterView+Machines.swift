@@ -30,7 +30,7 @@ extension ClusterView {
     let host = Wording.printable(copy.host)
     let invite = isManaged ? "martletctl member invite" : "martletctl member add"
     let step = Remedy(
-      "Stop the copy at \(host), and delete its data directory. To use that machine, add it as a new member with `\(invite)`."
+      "Stop the copy at \(host), and move its data directory aside; it may have newer writes. To use that machine, add it as a new member with `\(invite)`."
     )
     return Problem(
       .copyRunning,

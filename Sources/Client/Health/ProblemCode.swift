@@ -84,7 +84,7 @@ package enum ProblemCode: String, CaseIterable, Sendable {
   case clientURLUnserved = "client-url-unserved"
   /// A second process runs on a copy of a member's data directory.
   /// - Risk: Its peers reject it, but it may take the member's place after a restart.
-  /// - Remedy: Stop the copy, and delete its data directory.
+  /// - Remedy: Stop the copy, and move its data directory aside; it may have newer writes.
   case copyRunning = "copy-running"
   /// A member's data directory has appeared at another address, and the original does not respond.
   /// - Risk: The member takes no part in the cluster.

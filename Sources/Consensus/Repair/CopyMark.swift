@@ -11,10 +11,11 @@ package enum CopyMark: String, Sendable {
   /// Why a directory with the mark `copy` does not start.
   package static func explanation(for path: String) -> String {
     "another process has run as this member, so one data directory is a copy of the other, and "
-      + "\(path) does not start. To add this machine to the cluster, delete that directory and use "
-      + "`martletctl member invite` or `member add`. To make it a cluster of its own, run "
-      + "`martletutl detach --from \(path) --data-dir NEW`. If the other directory will never run again, "
-      + "`martletutl confirm-move --data-dir \(path)` moves the member here"
+      + "\(path) does not start. Do not delete it unless you know that it is the older one: it may have "
+      + "writes that the running members lack. To read its data, or make it a cluster of its own, run "
+      + "`martletutl detach --from \(path) --data-dir NEW`. To add this machine to the cluster, move the "
+      + "directory aside, and use `martletctl member invite` or `member add`. If the other directory will "
+      + "never run again, `martletutl confirm-move --data-dir \(path)` moves the member here"
   }
 }
 

@@ -121,7 +121,8 @@ struct EtcdState {
       DataDirectory.lacksEtcdDatabase(path: dataDirectory)
       ? DataDirectory.retiredEtcdDatabase(path: dataDirectory) : database
     let input = try EtcdRecoveryInput(path, snapDirectory, log, report)
-    guard input.fold.snapshot.index > input.applied else { return input }
+    let hasWholeLog: Bool = input.fold.firstIndex == LogIndex(1)
+    guard input.fold.snapshot.index > input.applied, !hasWholeLog else { return input }
     // A snapshot of the leader had been received, and had not replaced the database yet.
     let digits = String(input.fold.snapshot.index.rawValue, radix: 16)
     let received =

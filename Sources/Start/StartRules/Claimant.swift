@@ -276,7 +276,7 @@ package struct Claimant: Sendable {
     // In a move, the original has ended with the state of this copy. In a drill it continues, or its peers have copies too.
     let isMove: Bool =
       movesAutomatically && isUnsuspected && survey.reports.contains { $0.lastInstance != 0 }
-    guard isVouchedFor || isClaimed || isListed || isMove else {
+    guard isVouchedFor || isClaimed || isListed || survey.reachesItself || isMove else {
       claim.generation = 0
       return .wait(.consent)
     }

@@ -58,7 +58,9 @@ extension StartFacts {
   private func restart(_ plan: StartPlan) throws(Refusal) -> StartStep {
     var plan: StartPlan = plan
     if known?.hasVotingPeer == true { try checkPeerCertificate() }
-    if flags.forcesNewCluster, directory.stateFiles.contains(.forcedNewCluster) {
+    if flags.forcesNewCluster, directory.stateFiles.contains(.forcedNewCluster),
+      hasSameFiles != false
+    {
       plan.force = .spent
     } else if flags.forcesNewCluster {
       if let step = askPeers(within: Self.recoveryTimeout) { return step }
@@ -75,11 +77,16 @@ extension StartFacts {
     }
   }
 
+  /// Whether the directory is the one that last ran, and no copy of it; nil if that is unknown.
+  private var hasSameFiles: Bool? {
+    directory.location.flatMap { directory.place?.location?.isSame(as: $0) }
+  }
+
   /// Whether peers that have a leader, and so later writes, would reach this process. A copy at another address evicts nobody.
   private func wouldEvictQuorum(_ owner: LogMetadata) -> Bool {
     let own = Martletpb.Holder(address: Martletpb.Holder.address(of: flags.peerURLs))
     let isInPlace: Bool =
-      directory.location.flatMap { directory.place?.location?.isSame(as: $0) } == true
+      hasSameFiles == true
       && (flags.peerURLs.isEmpty || own.isAt(directory.place?.holders.own?.address ?? ""))
     return followers(besides: owner).contains { response in
       guard let listed = response.members.first(where: { $0.id == owner.memberID }) else {

@@ -21,7 +21,8 @@ extension StartFacts {
     let isLifted: Bool = plan.force == .applies && hasOwnFiles
     if !isLifted { plan.divergence = directory.divergence }
     guard let record = directory.repair else { return nil }
-    try checkLogLocation("this member awaits repair")
+    // A member with its own files is judged by them.
+    if record.step != .restored { try checkLogLocation("this member awaits repair") }
     if !isLifted, plan.divergence == nil {
       if known == nil, let step = askPeers(within: Self.recoveryTimeout) { return step }
       let table: MemberTable = try membersForRepair(of: record.label.detail, plan).table

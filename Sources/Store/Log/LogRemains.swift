@@ -58,6 +58,11 @@ extension SegmentedLog {
     return log
   }
 
+  /// Whether the files have been copied or restored since the log was last open.
+  package static func isCopy(directory: String, files: Files) -> Bool {
+    WitnessFile(directory, files).read()?.isOriginal == false
+  }
+
   /// Whether the files are copies of a log that was not closed, so that they may be from different moments.
   package static func isLiveCopy(directory: String, files: Files) -> Bool {
     WitnessFile(directory, files).read().map { !$0.isOriginal && !$0.record.isClosed } ?? false

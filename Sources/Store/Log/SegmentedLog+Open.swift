@@ -115,7 +115,30 @@ extension SegmentedLog {
     for sequence in run {
       segments.append(try Segment(opening: directory, sequence, files, mode))
     }
+    guard isCopy(directory: directory, files: files) else { return segments }
+    // A repeated copy keeps an early version of a segment that the original has since filled and removed. That is a gap too.
+    for next in segments.indices.dropFirst().reversed() {
+      guard let header = try segments[next].frameHeader(at: SegmentHeader.byteCount) else {
+        continue
+      }
+      if try endsEarly(segments[next - 1], before: Int(header.durableOffset)) {
+        return Array(segments[next...])
+      }
+    }
     return segments
+  }
+
+  /// Whether the frames end before `offset`, with no trace of a later one.
+  private static func endsEarly(
+    _ segment: Segment<Files>,
+    before offset: Int
+  ) throws(LogError) -> Bool {
+    let blockBytes: Int = LogConfiguration().readBlockBytes
+    let end: SegmentEnd = try segment.readFrames(previous: nil, blockBytes: blockBytes) {
+      (_, _, _, _) throws(LogError) in
+    }
+    guard end.offset < offset, try segment.frameHeader(at: end.offset) == nil else { return false }
+    return try segment.headers(after: end.offset, blockBytes: blockBytes).isEmpty
   }
 
   /// Removes files that a crash left behind. Returns the spare files to keep.

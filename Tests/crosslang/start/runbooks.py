@@ -1,6 +1,7 @@
 """Procedures from public runbooks, for etcd and Martlet alike. Each returns the stopped member that must then serve."""
 
 import contextlib
+import os
 import pathlib
 import shutil
 import subprocess
@@ -8,7 +9,7 @@ import subprocess
 import stores
 from certificates import Authority
 from cluster_load import change_members, eventually
-from harness import Member, etcd_program, etcdctl, free_port
+from harness import Member, etcd_program, etcdctl, free_port, paused
 from member_tools import tool
 from support import starts
 from support.relays import RelayedMember
@@ -212,3 +213,45 @@ def a_member_restarts_without_the_initial_flags(site: Site) -> Node:
     node.stop()
     node.omits = "--initial-"
     return node
+
+
+def a_single_member_is_copied_before_and_after_its_stop(site: Site) -> Node:
+    [node] = site.found(1)
+    copy = "mkdir -p copy; for d in data wal; do test ! -d $d || cp -a --remove-destination $d copy; done"
+    with paused(node.process):
+        node.shell(copy)
+    for _ in range(9):
+        etcdctl(node, "put", "large", stdin=os.urandom(500_000).hex())
+    etcdctl(node, "del", "large")
+    node.stop()
+    node.shell(f"{copy}; rm -rf data wal; mv copy/* .")
+    return node
+
+
+def a_member_moves_with_its_log_to_another_path(site: Site) -> Node:
+    site.log_flags = ["--wal-dir={}/wal"]
+    _, other, node = site.found(3)
+    own = id_of(node)
+    node.stop()
+    node.copy_volume()
+    node.renumber()
+    change_members(other, "update", own, f"--peer-urls={node.peer_url}")
+    node.shell("mv wal moved")
+    node.flags.append("--wal-dir={}/moved")
+    return node
+
+
+def a_restored_volume_returns_after_its_pod_had_another_address(site: Site) -> Node:
+    first, second, pod = site.found(3)
+    pod.stop()
+    pod.shell("mkdir saved; for d in data wal; do test ! -d $d || cp -a $d saved; done")
+    pod.advertises_pod, pod.hidden_port = True, free_port()
+    put(pod.start(), "k")
+    pod.stop()
+    # A leader of etcd would crash the member, because it remembers its longer log.
+    for node in (first, second):
+        node.kill()
+    start_all([first, second])
+    pod.shell("rm -rf data wal; mv saved/* .")
+    pod.hidden_port = free_port()
+    return pod

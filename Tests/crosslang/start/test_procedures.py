@@ -29,6 +29,9 @@ PROCEDURES = {
     runbooks.compose_recreates_a_single_container_with_another_address: None,
     runbooks.a_directory_moves_to_another_disk: None,
     runbooks.a_member_restarts_without_the_initial_flags: None,
+    runbooks.a_single_member_is_copied_before_and_after_its_stop: None,
+    runbooks.a_member_moves_with_its_log_to_another_path: None,
+    runbooks.a_restored_volume_returns_after_its_pod_had_another_address: None,
 }
 CASES = [pytest.param(kind, variant, marks=[pytest.mark.etcd_side] if kind == "etcd" else [pytest.mark.slow] * (variant == "plain"))
          for kind in ("martlet", "etcd") for variant in ("plain", "wal-dir", "certificates", "force", "machine")]
