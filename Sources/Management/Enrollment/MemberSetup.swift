@@ -24,6 +24,13 @@ package struct MemberSetup {
     package let summary: String
   }
 
+  /// What `prepare` would do, for `--check`.
+  package struct Preview {
+    package let configuration: LoadedConfiguration
+    package let joins: Bool
+    package fileprivate(set) var failures: [any Error] = []
+  }
+
   private let command: SetupCommand
   private let directory: String
   private var files: ManagedFiles { ManagedFiles(dataDirectory: directory) }
@@ -31,6 +38,24 @@ package struct MemberSetup {
   package init(_ command: SetupCommand) {
     self.command = command
     directory = command.dataDirectory
+  }
+
+  /// Changes nothing, and contacts no member.
+  package func preview() throws -> Preview {
+    var (settings, saved) = try plan()
+    _ = MachineCheck.adapt(&settings)
+    var preview = Preview(
+      configuration: try command.configuration(settings),
+      joins: saved == nil && !command.isInit
+    )
+    guard saved == nil else { return preview }
+    do {
+      try checkNamedFiles(settings)
+      try checkAdminFile(settings, Authorities(Authorities.Keys()))
+    } catch {
+      preview.failures.append(error)
+    }
+    return preview
   }
 
   package func prepare() async throws -> Prepared {
@@ -238,11 +263,7 @@ package struct MemberSetup {
   private func create(_ settings: inout SavedSettings) async throws {
     let resolved = try command.configuration(settings).configuration.resolve()
     // A missing file or a port that is in use must be found before the token is redeemed.
-    for (name, text) in settings.values.sorted(by: <) where name.hasSuffix("-file") {
-      for path in SetupFlags.paths(in: text, of: name) where !path.isEmpty && !Files.exists(path) {
-        throw SetupError("--\(name): \(path) does not exist.")
-      }
-    }
+    try checkNamedFiles(settings)
     // The client port is released at once, since an address in the token may refer to that port.
     try await AddressProbe(listeningOn: resolved.clientListeners).close()
     let probe = try await AddressProbe(listeningOn: resolved.peerListeners)
@@ -254,18 +275,30 @@ package struct MemberSetup {
       await probe.close()
       throw error
     }
-    // With a recovery key, a file that the operator has named is checked once the authorities are known.
-    if command.token == nil, !command.recoversAuthorities || settings.isDetected("admin-config"),
-      let path = settings.values["admin-config"]
-    {
-      try AdminFile(path: path, authorities: credentials.authorities, dataDirectory: directory)
-        .checkIsUsable()
-    }
+    try checkAdminFile(settings, credentials.authorities)
     try StateFile.firstStart.set(true, in: directory)
     // The settings of an earlier attempt must not be found together with the new authorities.
     if Files.exists(settings.path) { try Files.remove(settings.path) }
     try credentials.write(to: files)
     try settings.write()
+  }
+
+  private func checkNamedFiles(_ settings: SavedSettings) throws(SetupError) {
+    for (name, text) in settings.values.sorted(by: <) where name.hasSuffix("-file") {
+      for path in SetupFlags.paths(in: text, of: name) where !path.isEmpty && !Files.exists(path) {
+        throw SetupError("--\(name): \(path) does not exist.")
+      }
+    }
+  }
+
+  private func checkAdminFile(_ settings: SavedSettings, _ authorities: Authorities) throws {
+    // With a recovery key, a file that the operator has named is checked once the authorities are known.
+    if command.token == nil, !command.recoversAuthorities || settings.isDetected("admin-config"),
+      let path = settings.values["admin-config"]
+    {
+      try AdminFile(path: path, authorities: authorities, dataDirectory: directory)
+        .checkIsUsable()
+    }
   }
 
   private func fetchAuthorities(

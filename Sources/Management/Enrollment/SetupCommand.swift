@@ -110,7 +110,8 @@ package struct SetupCommand: Sendable {
 
       The settings are saved in the data directory. The same command restarts the member, and so
       does `martlet --data-dir DIR`. The flags of `martlet help flags` are accepted and saved too,
-      except those for advertised URLs, the initial cluster and certificates.
+      except those for advertised URLs, the initial cluster and certificates. With --check, the
+      command only reports whether it would succeed.
 
       Flags:
       \(paragraphs.joined(separator: "\n"))

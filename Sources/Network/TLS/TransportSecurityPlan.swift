@@ -24,7 +24,16 @@ package struct TransportSecurityPlan: Hashable, Sendable {
 
   /// Throws if a file is invalid. Generates no certificate.
   package func checkFiles() throws(TLSError) {
-    if automatic == nil { _ = try ServerTLSContext(settings) }
+    guard automatic != nil else {
+      _ = try ServerTLSContext(settings)
+      return
+    }
+    let roots =
+      settings.authoritiesFile.isEmpty
+      ? [] : try CertificateFiles.authorities(settings.authoritiesFile)
+    if !settings.revocationFile.isEmpty {
+      _ = try RevocationList.read(settings.revocationFile, authorities: roots)
+    }
   }
 
   /// Reads the files. A generated certificate is kept in `directory`. Throws `TLSError`.

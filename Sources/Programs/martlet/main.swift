@@ -30,6 +30,12 @@ func perform<Plan>(
 func run(_ arguments: [String]) async -> Int32 {
   let rest = Array(arguments.dropFirst())
   let subcommands = ["gateway", "grpc-proxy", "init", "join", "pod", "adopt", "admin-config"]
+  let withoutCheck: [String] = arguments.filter { $0 != "--check" && $0 != "--check=json" }
+  let isCheck: Bool = withoutCheck.count < arguments.count
+  func report(_ check: StartCheck) -> Int32 {
+    print(arguments.contains("--check=json") ? check.json : check.text)
+    return check.passes ? 0 : 1
+  }
   switch arguments.first {
   case "help" where rest.first.map(subcommands.contains) == true:
     return await run(rest + ["--help"])
@@ -38,8 +44,13 @@ func run(_ arguments: [String]) async -> Int32 {
   case "grpc-proxy":
     return await perform(ProxyPlan.read(rest)) { await ProxyProcess.run($0, name: "grpc-proxy") }
   case "init", "join":
-    let command = SetupCommand.read(arguments, environment: ProcessEnvironment.variables)
-    return await perform(command) { await ServerProcess.run(settingUp: $0) }
+    let command = SetupCommand.read(withoutCheck, environment: ProcessEnvironment.variables)
+    if isCheck, case .fail(let text, _) = command {
+      return report(StartCheck(invalidCommand: text))
+    }
+    return await perform(command) {
+      isCheck ? report(StartCheck(settingUp: $0)) : await ServerProcess.run(settingUp: $0)
+    }
   case "pod":
     let command = PodCommand.read(rest, environment: ProcessEnvironment.variables)
     return await perform(command) { await ServerProcess.run(pod: $0) }
@@ -49,11 +60,8 @@ func run(_ arguments: [String]) async -> Int32 {
   case "admin-config":
     let outcome = AdminConfigCommand.run(rest, environment: ProcessEnvironment.variables)
     return await perform(outcome) { _ -> Int32 in }
-  case _ where arguments.contains("--check") || arguments.contains("--check=json"):
-    let flags: [String] = arguments.filter { $0 != "--check" && $0 != "--check=json" }
-    let check = StartCheck(arguments: flags, environment: ProcessEnvironment.variables)
-    print(arguments.contains("--check=json") ? check.json : check.text)
-    return check.passes ? 0 : 1
+  case _ where isCheck:
+    return report(StartCheck(arguments: withoutCheck, environment: ProcessEnvironment.variables))
   default:
     let command = ServerCommand(
       arguments: arguments,

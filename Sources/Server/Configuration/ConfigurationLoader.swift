@@ -123,10 +123,11 @@ struct ConfigurationLoader {
     }
     try loader.takeRootPassword(bitnami, mayJoin: hasOwnLayout && settings == nil)
     try loader.takeProtection(variables, bitnami, unused: unused, file: file)
-    try loader.applyAll()
-    try loader.fillIn()
+    var errors: ConfigurationErrors = loader.applyAll()
+    errors.attempt(try loader.fillIn())
     loader.configuration.noteRestatedDefaults(among: chosen)
-    try loader.configuration.validate()
+    errors.attempt(try loader.configuration.validate())
+    try errors.check()
     return LoadedConfiguration(
       configuration: loader.configuration,
       notices: loader.notices,
@@ -252,11 +253,13 @@ struct ConfigurationLoader {
   }
 
   /// Applies deprecated names first, so that the value of a current name takes precedence.
-  private mutating func applyAll() throws(ConfigurationError) {
+  private mutating func applyAll() -> ConfigurationErrors {
+    var errors = ConfigurationErrors()
     for flag in FlagTable.deprecated + FlagTable.current {
       guard let (text, source) = given[flag.name] else { continue }
-      try apply(flag, text, source)
+      errors.attempt(try apply(flag, text, source))
     }
+    return errors
   }
 
   private mutating func apply(

@@ -58,9 +58,7 @@ extension ServerConfiguration {
     if let adoption = managed?.adoption, adoption.stage.keepsOldAccess {
       return try resolveKeepingOldAccess(adoption)
     }
-    try checkNumbers()
-    try FeatureGates.check(featureGates)
-    try checkBackupURL()
+    try checkSingleFlags()
     guard managed == nil || offeredLevel >= .limits else {
       throw .invalid(
         "--max-feature-level must be at least \(FeatureLevel.limits) for a member of `martlet init` or "
@@ -116,6 +114,25 @@ extension ServerConfiguration {
       snapshotCount: snapshotCount == 0 ? Self.snapshotCountDefault : snapshotCount,
       quotaBytes: quotaBytes
     )
+  }
+
+  /// Reports all flags that are invalid by themselves. Their combinations can only be judged afterwards.
+  private func checkSingleFlags() throws(ConfigurationError) {
+    var errors = ConfigurationErrors()
+    errors.attempt(try checkNumbers())
+    for gate in featureGates { errors.attempt(try FeatureGates.check([gate])) }
+    errors.attempt(try checkBackupURL())
+    for (flag, urls) in [
+      ("listen-client-urls", listenClientURLs), ("listen-client-http-urls", listenClientHTTPURLs),
+      ("listen-metrics-urls", listenMetricsURLs), ("listen-peer-urls", listenPeerURLs),
+    ] where !urls.isEmpty {
+      errors.attempt(try Self.listeners(urls, of: flag))
+    }
+    errors.attempt(try Self.urls(initialAdvertisePeerURLs, of: "initial-advertise-peer-urls"))
+    errors.attempt(try Self.urls(advertiseClientURLs, of: "advertise-client-urls"))
+    errors.attempt(try compactionMode(quotaBytes: quotaBytes))
+    errors.attempt(try LogSettings(self))
+    try errors.check()
   }
 
   func checkBackupURL() throws(ConfigurationError) {

@@ -82,7 +82,7 @@ extension LoadedConfiguration {
 }
 
 extension FlagTable {
-  fileprivate static func parse(
+  static func parse(
     _ arguments: [String]
   ) throws(ConfigurationError) -> FlagParser.Parsed {
     do {

@@ -20,37 +20,48 @@ extension ServerConfiguration {
   }
 
   func checkNumbers() throws(ConfigurationError) {
-    try checkElection()
-    try checkTracing()
-    try checkAudit()
-    try checkSettingDirectories()
-    try Self.check(snapshotCount, in: 0...Int.max, "snapshot-count")
-    try Self.check(snapshotCatchUpEntries, in: 0...Int.max, "snapshot-catchup-entries")
-    try Self.check(maxTxnOps, in: 0...Int(Int32.max), "max-txn-ops")
-    try Self.check(maxRequestBytes, in: 1...Int.max, "max-request-bytes")
-    try Self.check(maxConcurrentStreams, in: 1...Int(UInt32.max), "max-concurrent-streams")
-    try Self.check(maxLearners, in: 1...Int(Int32.max), "max-learners")
-    try Self.check(leaderPriority, in: 0...Bound.leaderPriorityMax, "leader-priority")
-    try Self.check(maxFeatureLevel, in: 0...Int.max, "max-feature-level")
-    try Self.check(storeCacheBytes, in: 0...Int.max, "store-cache-bytes")
-    try Self.check(
-      backupBufferBytes,
-      in: Bound.backupBufferBytesMin...Int.max,
-      "backup-buffer-bytes"
+    var errors = ConfigurationErrors()
+    errors.attempt(try checkElection())
+    errors.attempt(try checkTracing())
+    errors.attempt(try checkAudit())
+    errors.attempt(try checkSettingDirectories())
+    errors.attempt(try Self.check(snapshotCount, in: 0...Int.max, "snapshot-count"))
+    errors.attempt(
+      try Self.check(snapshotCatchUpEntries, in: 0...Int.max, "snapshot-catchup-entries")
     )
-    try Self.check(bcryptCost, in: 4...31, "bcrypt-cost")
-    try Self.check(authTokenTTLSeconds, in: 1...Int(Int32.max), "auth-token-ttl")
+    errors.attempt(try Self.check(maxTxnOps, in: 0...Int(Int32.max), "max-txn-ops"))
+    errors.attempt(try Self.check(maxRequestBytes, in: 1...Int.max, "max-request-bytes"))
+    errors.attempt(
+      try Self.check(maxConcurrentStreams, in: 1...Int(UInt32.max), "max-concurrent-streams")
+    )
+    errors.attempt(try Self.check(maxLearners, in: 1...Int(Int32.max), "max-learners"))
+    errors.attempt(
+      try Self.check(leaderPriority, in: 0...Bound.leaderPriorityMax, "leader-priority")
+    )
+    errors.attempt(try Self.check(maxFeatureLevel, in: 0...Int.max, "max-feature-level"))
+    errors.attempt(try Self.check(storeCacheBytes, in: 0...Int.max, "store-cache-bytes"))
+    errors.attempt(
+      try Self.check(
+        backupBufferBytes,
+        in: Bound.backupBufferBytesMin...Int.max,
+        "backup-buffer-bytes"
+      )
+    )
+    errors.attempt(try Self.check(bcryptCost, in: 4...31, "bcrypt-cost"))
+    errors.attempt(try Self.check(authTokenTTLSeconds, in: 1...Int(Int32.max), "auth-token-ttl"))
     for (flag, duration) in [
       ("raft-read-timeout", raftReadTimeout), ("raft-write-timeout", raftWriteTimeout),
       ("compact-hash-check-time", compactHashCheckTime),
     ] where duration <= .zero {
-      throw .invalid("--\(flag) must be greater than 0 (got \(GoDuration.text(duration))).")
+      errors.add(.invalid("--\(flag) must be greater than 0 (got \(GoDuration.text(duration)))."))
     }
     for (flag, duration) in [
       ("backup-upload-interval", backupUploadInterval),
       ("standby-poll-interval", standbyPollInterval),
     ] where !Bound.backupIntervals.contains(duration) {
-      throw .invalid("--\(flag) must be from 100ms to 30s (got \(GoDuration.text(duration))).")
+      errors.add(
+        .invalid("--\(flag) must be from 100ms to 30s (got \(GoDuration.text(duration))).")
+      )
     }
     let durations: [(String, Duration)] = [
       ("grpc-keepalive-min-time", grpcKeepAliveMinTime),
@@ -65,8 +76,9 @@ extension ServerConfiguration {
       ("backup-verify-interval", backupVerifyInterval),
     ]
     for (flag, duration) in durations where duration < .zero {
-      throw .invalid("--\(flag) must not be negative (got \(GoDuration.text(duration))).")
+      errors.add(.invalid("--\(flag) must not be negative (got \(GoDuration.text(duration)))."))
     }
+    try errors.check()
   }
 
   private func checkElection() throws(ConfigurationError) {

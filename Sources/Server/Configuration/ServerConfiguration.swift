@@ -261,6 +261,8 @@ public struct ConfigurationError: Error, Hashable, Sendable, CustomStringConvert
   public let code: Code
   public let message: String
   public var description: String { message }
+  /// The errors of other flags, which `--check` reports too.
+  var others: [ConfigurationError] = []
 
   /// The exit code of a process that stops on this error, as in etcd.
   public var exitCode: Int32 { code == .usage ? 2 : 1 }

@@ -111,6 +111,8 @@ package struct DataFacts {
   package var damage: Damage?
   /// Whether the files were copied from a running member, each at another moment. Only then are the rest set.
   package var isLiveCopy: Bool = false
+  /// The log is a copy, although it may be that of a closed one.
+  package var isLogCopy: Bool = false
   /// Whether the store's two names lead to different files. `store` or `linkedStore` is nil if that one is damaged.
   package var hasTwoStores: Bool = false
   package var linkedStore: Store?

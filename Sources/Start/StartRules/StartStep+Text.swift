@@ -3,6 +3,7 @@ import MartletLog
 import MartletMemberFiles
 import MartletMembership
 import MartletRaft
+import MartletRepair
 import MartletReplica
 
 extension StartStep {
@@ -51,9 +52,17 @@ extension StartStep {
 }
 
 extension StartFacts {
-  /// Warnings about flags that the directory overrules.
-  package func ignoredFlags(_ plan: StartPlan) -> [String] {
+  /// Warnings about flags that the directory overrules, and about writes that it may have lost.
+  package func warnings(for plan: StartPlan) -> [String] {
     var warnings: [String] = []
+    if let data = directory.data, known?.hasVotingPeer != true, !flags.isStandby,
+      data.isLiveCopy || data.isLogCopy && directory.place?.hasStopped == false
+    {
+      warnings.append(
+        "the log in \(logPath) is a copy, and the member had not stopped cleanly; writes after the "
+          + "moment of the copy may be lost. The log ends at entry \(data.log?.lastIndex ?? .zero)"
+      )
+    }
     if plan.force == .needless {
       warnings.append("--force-new-cluster is not applied, because the other members have a quorum")
     }

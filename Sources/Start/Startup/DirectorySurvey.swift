@@ -105,6 +105,7 @@ struct DirectorySurvey {
       let cluster = directory.identity?.clusterID ?? facts.members?.table.clusterID,
       !(directory.identity?.isStandby == true && facts.standby == .promoted)
     else { return }
+    data.isLogCopy = SegmentedLog.isCopy(directory: directory.logPath, files: PosixFileSystem())
     data.isLiveCopy = SegmentedLog.isLiveCopy(
       directory: directory.logPath,
       files: PosixFileSystem()

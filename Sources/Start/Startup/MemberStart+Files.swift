@@ -160,10 +160,6 @@ extension MemberStart {
   func takeOver(_ survey: DirectorySurvey) throws {
     logger.notice("taking over etcd's data", metadata: ["path": "\(directory.path)"])
     let start: ContinuousClock.Instant = .now
-    // An etcd that is started meanwhile must fail at its ports. It would wait for the lock on its database, and then run.
-    let ports: [BoundSocket] = configuration.peerListeners.compactMap { BoundSocket(at: $0) }
-    for port in ports { port.excludeOthers() }
-    defer { withExtendedLifetime(ports) {} }
     directory.unlock()
     let summary = try EtcdTakeOver(configuration).run(
       reusing: survey.isCurrent ? survey.etcd : nil,

@@ -49,12 +49,18 @@ extension MemberStart {
       ? makeTLS()?.client
       : configuration.peerSecurity.map { try ReloadingClientTLS($0.dialing, logger: logger) }
     let flags: StartFlags = facts.flags
+    let source: String? = configuration.source.peerSourceAddress
     return await withTaskGroup(of: PeerResponse?.self) { [logger] group in
       for url in urls {
         group.addTask {
           do {
             return Self.resolve(
-              try await PeerTransport.clusterState(at: url, tls: tls, timeout: timeout),
+              try await PeerTransport.clusterState(
+                at: url,
+                tls: tls,
+                from: source,
+                timeout: timeout
+              ),
               flags
             )
           } catch {
@@ -101,6 +107,8 @@ extension MemberStart {
     var (claimant, record, steps) = (claimant, record, RepairSteps(directory))
     claimant.instance = PeerConfiguration.processInstance
     if claimant.isDisplaced {
+      // The search listens on the peer port.
+      listeners = nil
       try steps.complete()
       claimant.bounds = try stateFromLog()
     }

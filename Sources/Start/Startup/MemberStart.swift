@@ -4,6 +4,7 @@ package import MartletConfiguration
 import MartletCrypto
 package import MartletEnrollment
 import MartletEtcdFiles
+import MartletFiles
 import MartletLog
 import MartletMember
 package import MartletMemberFiles
@@ -26,6 +27,11 @@ package final class MemberStart {
   package var directory: DataDirectory { survey.directory }
 
   var facts: StartFacts
+  /// Until the member needs them. An etcd that is started during a take-over must fail at its ports, or it would wait for the
+  /// lock on its database, and then run.
+  var listeners: ListenerSockets?
+  /// Open until the member has opened it too, so that its reader sees no end.
+  private var auditPipe: OpenFile?
   private var survey: DirectorySurvey
   private var renewing: Task<Void, Never>?
 
@@ -50,6 +56,8 @@ package final class MemberStart {
     let preflight = Preflight(configuration, survey, checks)
     if let first = preflight.errors.first { throw first.error }
     for warning in preflight.warnings { logger.warning("\(warning)") }
+    listeners = preflight.listeners
+    auditPipe = try Preflight.openAuditPipe(of: configuration)
     facts.flags.peerCertificateDefect = preflight.peerCertificateDefect
   }
 
@@ -57,7 +65,10 @@ package final class MemberStart {
   /// store and the log, and is called again for a repair.
   package func run<Member>(open: (DataDirectory, StartPlan) throws -> Member) async throws -> Member
   {
-    defer { renewing?.cancel() }
+    defer {
+      renewing?.cancel()
+      listeners = nil
+    }
     do {
       return try await takeSteps(open)
     } catch {
@@ -157,7 +168,7 @@ package final class MemberStart {
       "directory": "\(directory.path)", "cluster": "\(plan.owner.clusterID)",
     ]
     fields["flags"] = facts.flags.founding.map { "\($0.clusterID)" }
-    for warning in facts.ignoredFlags(plan) { logger.warning("\(warning)", metadata: fields) }
+    for warning in facts.warnings(for: plan) { logger.warning("\(warning)", metadata: fields) }
     guard facts.flags.joins, facts.responses != nil, plan.firstMetadata != nil, plan.repair == nil
     else { return }
     logger.notice(

@@ -18,6 +18,7 @@ package struct Preflight {
   private(set) var errors: [(code: String, error: any Error)] = []
   private(set) var warnings: [String] = []
   private(set) var peerCertificateDefect: String?
+  let listeners: ListenerSockets
 
   /// The log's first segment, and an empty store.
   private static let newMemberBytes: Int = LogConfiguration().firstSegmentBytes + 64 << 10
@@ -28,6 +29,7 @@ package struct Preflight {
     _ checks: [FileCheck],
     needsAccess: Bool = true
   ) {
+    listeners = ListenerSockets(configuration, isRunning: survey.user != nil)
     let (source, directory) = (configuration.source, survey.directory)
     if needsAccess {
       attempt("access") { try Self.checkAccess(to: directory, isEtcds: survey.etcd != nil) }
@@ -50,7 +52,11 @@ package struct Preflight {
     peerCertificateDefect = attempt("certificate") {
       try peer.flatMap { try Self.defect(of: $0, configuration) }
     }
-    checkPorts(of: configuration, isRunning: survey.user != nil, needsAccess: needsAccess)
+    for (url, code) in listeners.failures where code != EACCES || needsAccess {
+      attempt("port") {
+        throw StartError.listen(address: "\(url)", reason: String(cString: strerror(code)))
+      }
+    }
     warnings += configuration.unservedClientURLs.map {
       "--advertise-client-urls: \($0) has the peer port, where Martlet serves no clients; advertise a port of --listen-client-urls"
     }
@@ -64,37 +70,6 @@ package struct Preflight {
     } catch {
       if !errors.contains(where: { "\($0.error)" == "\(error)" }) { errors.append((code, error)) }
       return nil
-    }
-  }
-
-  private mutating func checkPorts(
-    of configuration: ResolvedConfiguration,
-    isRunning: Bool,
-    needsAccess: Bool
-  ) {
-    let isShared: Bool = configuration.source.socketReusePort
-    let groups: [[ServerURL]] = [
-      configuration.metricsListeners, configuration.peerListeners, configuration.clientListeners,
-      configuration.clientHTTPListeners,
-    ]
-    // The URLs of one flag may share a socket, but those of two flags cannot.
-    for (place, urls) in groups.enumerated() {
-      for url in urls {
-        guard let socket = BoundSocket(at: url, reusesPort: isShared) else { continue }
-        let isRepeated: Bool =
-          !isShared && url.port != 0
-          && groups[..<place].joined().contains {
-            !$0.isUnixSocket && $0.port == url.port && $0.host == url.host
-          }
-        let code: Int32 = isRepeated ? EADDRINUSE : socket.failure
-        guard
-          code == EADDRINUSE
-            ? isRepeated || !isRunning : code == EADDRNOTAVAIL || (code == EACCES && needsAccess)
-        else { continue }
-        attempt("port") {
-          throw StartError.listen(address: "\(url)", reason: String(cString: strerror(code)))
-        }
-      }
     }
   }
 
@@ -115,11 +90,41 @@ package struct Preflight {
     }
   }
 
+  /// Opens a file that exists, except a FIFO, whose reader would see its end.
   static func checkOutput(_ name: String, of flag: String) throws(StartError) {
-    guard case .file(let path) = LogSettings.Output(name),
-      access(Files.exists(path) ? path : Files.parent(of: path), W_OK) != 0
-    else { return }
-    throw .failed("\(flag): cannot open \(path): \(String(cString: strerror(errno)))")
+    guard case .file(let path) = LogSettings.Output(name) else { return }
+    var info = stat()
+    do throws(FileError) {
+      if stat(path, &info) != 0, errno == ENOENT, !path.hasSuffix("/") {
+        let folder: String = Files.parent(of: Files.followingLinks(path))
+        try FileError.check(.open, path) { access(folder + "/.", W_OK) }
+      } else if info.st_mode & S_IFMT == S_IFIFO {
+        try FileError.check(.open, path) { access(path, W_OK) }
+      } else {
+        try OpenFile(path, flags: O_WRONLY | O_APPEND | O_NONBLOCK | O_NOCTTY).close()
+      }
+    } catch {
+      throw .failed("\(flag): cannot open \(path): \(error.reason)")
+    }
+  }
+
+  /// The path of the audit log, if that is a FIFO or a device.
+  static func auditPipe(of configuration: ResolvedConfiguration) -> String? {
+    guard let audit = AuditSettings(configuration.source),
+      case .file(let path) = LogSettings.Output(audit.path), Files.isSpecial(path)
+    else { return nil }
+    return path
+  }
+
+  static func openAuditPipe(of configuration: ResolvedConfiguration) throws(StartError) -> OpenFile?
+  {
+    guard let path = auditPipe(of: configuration) else { return nil }
+    do {
+      return try OpenFile(path, flags: O_WRONLY | O_NONBLOCK | O_NOCTTY)
+    } catch {
+      let reason: String = error.code == ENXIO ? "the FIFO has no reader" : error.reason
+      throw .failed("--audit-log: cannot open \(path): \(reason)")
+    }
   }
 
   /// Throws if a file is invalid. etcd and earlier releases accept some certificates that peers would reject.
@@ -127,10 +132,9 @@ package struct Preflight {
     of peers: PeerSecurityPlan,
     _ configuration: ResolvedConfiguration
   ) throws -> String? {
-    guard peers.listening.automatic == nil else { return nil }
     try peers.listening.checkFiles()
     let dialing = try ClientTLS(peers.dialing)
-    guard configuration.source.managed == nil,
+    guard peers.listening.automatic == nil, configuration.source.managed == nil,
       configuration.advertisePeerURLs.allSatisfy(\.isSecure)
     else { return nil }
     let files: [String] =

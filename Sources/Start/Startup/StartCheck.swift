@@ -2,6 +2,7 @@ import Glibc
 import Logging
 package import MartletConfiguration
 import MartletJSON
+import MartletMember
 import MartletMemberFiles
 import MartletMembership
 import MartletRepair
@@ -11,12 +12,29 @@ import MartletTLS
 
 /// `martlet --check`: looks and decides like a start, but does not act.
 package struct StartCheck {
-  private var step: StartStep?
+  private var outline: (action: String, summary: String)?
   private var errors: [(code: String, error: any Error)] = []
   private var warnings: [String] = []
   private var unchecked: [String] = []
+  private var dependsOnPeers: Bool = false
 
-  package init(invalidFlags error: ConfigurationError) { errors = [("flags", error)] }
+  /// A check that has ended before it could look at the member's files.
+  package init(failing error: any Error) {
+    errors = (error as? ConfigurationError)?.all.map { ("flags", $0) } ?? [("data-dir", error)]
+  }
+
+  package init(invalidCommand message: String) { errors = [("flags", StartError.failed(message))] }
+
+  /// Adds the errors that the setup of `martlet init` or `martlet join` would have.
+  package mutating func noteSetup(_ failures: [any Error], joins: Bool) {
+    errors += failures.map { ("files", $0) }
+    // The setup chooses random IDs.
+    if outline?.action == "found" { outline?.summary = "the member founds a new, empty cluster" }
+    guard joins else { return }
+    outline = ("join", "the member joins the token's cluster")
+    dependsOnPeers = true
+    unchecked.append("whether the cluster accepts the token, and reaches this member")
+  }
 
   package init(
     _ configuration: ResolvedConfiguration,
@@ -43,6 +61,12 @@ package struct StartCheck {
         "the data, and ports that are in use: a server runs on the directory, and must be stopped first"
       )
     }
+    if let path = Preflight.auditPipe(of: configuration) {
+      unchecked.append("whether \(path) has a reader")
+    }
+    if !configuration.source.backupURL.isEmpty {
+      unchecked.append("whether the backup can be written; the member starts either way")
+    }
     if configuration.source.managed != nil {
       unchecked.append("the certificates, which a managed member issues itself")
     } else {
@@ -56,7 +80,7 @@ package struct StartCheck {
       facts.diagnosis = Diagnosis(.damage(facts.damage(.noLog)))
     }
     do {
-      step = try predict(facts)
+      outline = try predict(facts).outline
       if let defect = preflight.peerCertificateDefect { warnings.append(defect) }
     } catch {
       errors.append((error.kind.rawValue, error))
@@ -71,20 +95,34 @@ package struct StartCheck {
     case .ask:
       unchecked.append("the responses of the peers")
       facts.responses = []
-      return (try? predict(facts)) ?? step
+      do {
+        return try predict(facts)
+      } catch {
+        // This flag is for peers that are lost.
+        if facts.flags.forcesNewCluster { throw error }
+        dependsOnPeers = true
+        warnings.append("if no peer responds, the start fails: \(error)")
+      }
     case .claim(let claimant, let record):
       if claimant.members.members.count > 1 {
         unchecked.append("whether the original of this moved or copied directory still runs")
       }
       facts.place = record
-      return claimant.isDisplaced ? step : try predict(facts)
+      let next: StartStep = try predict(facts)
+      guard claimant.isDisplaced else { return next }
+      dependsOnPeers = true
     case .discover: unchecked.append("the discovery, and the responses of the peers")
     case .becomeStandby, .reloadStandby: unchecked.append("the backup")
     case .takeOver:
+      if facts.flags.forcesNewCluster {
+        warnings.append(
+          "--force-new-cluster then removes all other members, unless they have a quorum"
+        )
+      }
       unchecked.append(
         "the conversion of the keys; `martletutl migrate rehearse` tries it on a snapshot"
       )
-    case .open(let plan): warnings += facts.ignoredFlags(plan)
+    case .open(let plan): warnings += facts.warnings(for: plan)
     default: break
     }
     return step
@@ -138,7 +176,9 @@ package struct StartCheck {
   package var passes: Bool { errors.isEmpty }
 
   private var summary: String {
-    passes ? "A start would succeed: \(step?.summary ?? "")." : "A start would fail."
+    guard passes else { return "A start would fail." }
+    let action: String = outline?.summary ?? ""
+    return "A start \(dependsOnPeers ? "depends on the peers" : "would succeed"): \(action)."
   }
 
   package var text: String {
@@ -148,7 +188,8 @@ package struct StartCheck {
 
   package var json: String {
     let report: JSONValue = [
-      "ok": .bool(passes), "action": passes ? step.map { .string($0.outline.action) } : nil,
+      "ok": .bool(passes),
+      "action": passes ? outline.map { .string($0.action) } : nil,
       "summary": .string(summary),
       "errors": .array(
         errors.map { ["code": .string($0.code), "message": .string("\($0.error)")] }
