@@ -648,6 +648,7 @@ let package = Package(
       on: [
         "Base", "Crypto", "Files", "Flags", "JSON", "Terminal", "Threads", "ObjectStore", "Proto",
         "MemberFiles", "Replica", "Repair", "BackupFormat", "EtcdFiles", "OfflineTools",
+        "Configuration", "MartletClient", "MartletEnvironment",
       ],
       ["CMartletCrashReport", argumentParser],
       settings: compact
@@ -757,7 +758,7 @@ let package = Package(
       "Etcd/OfflineToolsTests",
       on: [
         "Base", "Proto", "InternalProto", "Storage", "MVCC", "BoltFile", "EtcdFiles",
-        "OfflineTools",
+        "OfflineTools", "Membership",
       ]
     ),
     tests(

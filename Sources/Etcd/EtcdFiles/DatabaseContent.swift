@@ -17,7 +17,7 @@ struct DatabaseContent {
   let state: StoredState
   let auth: AuthState
   private let rangeCompactions: [UInt8]?
-  /// Those of `EtcdKey.martletRecords` that the store has.
+  /// Those of `EtcdKey.martletRecords` that the store has, and the origin.
   private var tables: [Record] = []
   /// In the order of their keys in etcd's database.
   let leases: [StoredLease]
@@ -32,8 +32,9 @@ struct DatabaseContent {
   private static let leasesMax = 1000
 
   /// Throws `StorageError`, or `MigrationError.file` with `path` for records that cannot be decoded.
-  init(of export: LMDBExport, path: String) throws {
+  init(of export: LMDBExport, path: String, origin: SnapshotOrigin?) throws {
     self.export = export
+    if let origin { tables.append((Array(SnapshotOrigin.key.utf8), origin.encoded)) }
     rangeCompactions = try export.metadata(RangeCompaction.metadataKey)
     for record in EtcdKey.martletRecords {
       guard let value = try export.metadata(record.metadataKey) else { continue }

@@ -19,6 +19,8 @@ package struct EtcdContent {
   private(set) var rangeCompactions: [UInt8]?
   /// The values of `EtcdKey.martletRecords` by their keys, in a snapshot that Martlet wrote.
   private(set) var tables: [String: [UInt8]] = [:]
+  /// In a snapshot for the return to etcd.
+  package private(set) var origin: SnapshotOrigin?
   /// The version of the file's schema, which etcd writes since release 3.6.
   package private(set) var storageVersion = ""
   package private(set) var leases: [Leasepb.Lease] = []
@@ -154,6 +156,7 @@ package struct EtcdContent {
         finishedCompaction = found.revision.main
       }
     case EtcdKey.confState: confState = EtcdConfState(decoding: value).state
+    case SnapshotOrigin.key: origin = SnapshotOrigin(decoding: value)
     case EtcdKey.rangeCompactions: rangeCompactions = Array(value)
     case _ where EtcdKey.martletRecords.contains { $0.key == key }: tables[key] = Array(value)
     case EtcdKey.storageVersion: storageVersion = String(decoding: value, as: UTF8.self)

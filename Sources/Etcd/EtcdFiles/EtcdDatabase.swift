@@ -36,11 +36,12 @@ package final class EtcdDatabase: @unchecked Sendable {
   package init(
     of storage: LMDBStorage,
     path: String,
+    origin: SnapshotOrigin? = nil,
     note: (_ pairBytes: Int) throws -> Void = { _ in }
   ) throws {
     let export = try LMDBExport(of: storage, as: .clientSnapshot, readsLengths: true)
     do {
-      content = try DatabaseContent(of: export, path: path)
+      content = try DatabaseContent(of: export, path: path, origin: origin)
       var measuring = DatabasePass(content, BoltWriter())
       while measuring.layout == nil {
         try measuring.advance(bytesWanted: .max)

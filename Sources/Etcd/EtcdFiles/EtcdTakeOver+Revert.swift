@@ -7,7 +7,7 @@ import MartletRepair
 
 extension EtcdTakeOver {
   private static let otherWay: String =
-    "stop all members, and restore the newest result of `martletutl snapshot save` with etcdutl"
+    "use `martletutl migrate to-etcd`"
 
   /// Returns the directory to etcd. Throws `MigrationError` without a change if etcd would lack an entry or a vote of the member.
   /// After an interruption, either server can start.

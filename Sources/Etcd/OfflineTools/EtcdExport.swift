@@ -6,6 +6,7 @@ import MartletFiles
 import MartletLog
 import MartletMemberFiles
 import MartletMembership
+import MartletProto
 import MartletRaft
 import MartletReplica
 import MartletStorage
@@ -32,13 +33,17 @@ package enum EtcdExport {
   /// Writes the file. It has a temporary name until it is complete and durable.
   ///
   /// A data directory's whole log is included, so the member with the newest log yields every acknowledged write.
+  /// With an `origin`, the file is for the return to etcd, and replaces an earlier one.
   /// Throws `MigrationError`, `FileError`, `StorageError`, `LogError` or `BoltError`. After an error no file is left behind.
   package static func run(
     _ store: OfflineStore,
     to path: String,
+    origin: SnapshotOrigin? = nil,
     _ report: @escaping ProgressReport
   ) throws -> Summary {
-    guard !Files.isTaken(path) else { throw MigrationError.exists("\(path) exists") }
+    guard origin != nil || !Files.isTaken(path) else {
+      throw MigrationError.exists("\(path) exists")
+    }
     guard let directory = store.directory, let own = directory.identity,
       let metadata = store.summary.metadata
     else {
@@ -55,14 +60,35 @@ package enum EtcdExport {
       applied: metadata.applied,
       installed: store.base.metadata(StoredMetadata.installKey).map { try LogMark(decoding: $0) }
     )
+    let (term, index) =
+      log.entries.last.map { ($0.term, $0.index) } ?? (log.snapshotTerm, log.snapshotIndex)
     var base: LMDBStorage = store.base
-    if store.unappliedCount > 0 {
+    if store.unappliedCount > 0 || origin != nil && index > metadata.applied.index {
       base = try copy(of: base, in: Files.parent(of: path))
       try base.replay(log, after: metadata, report)
     }
-    var summary: Summary = try run(base, named: store.path, to: path, report)
-    let (term, index) =
-      log.entries.last.map { ($0.term, $0.index) } ?? (log.snapshotTerm, log.snapshotIndex)
+    if let origin {
+      guard (origin.term, origin.index) == (term, index) else {
+        throw MigrationError.file(
+          path: directory.path,
+          reason:
+            "its log and its store do not end together; start and stop the member once, or return with --absent"
+        )
+      }
+      let alarms: AlarmTable? = try base.metadata(AlarmTable.metadataKey).map {
+        try AlarmTable(decoding: $0)
+      }
+      if alarms?.contains(.init(own.memberID, .corrupt)) == true
+        || StateFile.diverged.exists(in: directory.path)
+      {
+        throw MigrationError.file(
+          path: directory.path,
+          reason:
+            "its data differs from that of the other members; return with --absent \(own.memberID)"
+        )
+      }
+    }
+    var summary: Summary = try run(base, named: store.path, to: path, origin: origin, report)
     summary.logEnd = (term.rawValue, index.rawValue)
     summary.otherVoters = Recovery.membership(through: index, from: metadata.members, log).table
       .voters
@@ -90,10 +116,13 @@ package enum EtcdExport {
     _ store: LMDBStorage,
     named name: String,
     to path: String,
+    origin: SnapshotOrigin? = nil,
     _ report: @escaping ProgressReport
   ) throws -> Summary {
     let measuring = try ProgressPhase("measuring", totalBytes: store.bytesInUse, report)
-    let database = try EtcdDatabase(of: store, path: name) { try measuring.note($0) }
+    let database = try EtcdDatabase(of: store, path: name, origin: origin) {
+      try measuring.note($0)
+    }
     try measuring.end()
     let file = try AtomicFile(path, suffix: NewDirectory.stagingName(), isExclusive: true)
     defer { file.discard() }

@@ -29,6 +29,9 @@ final class NewDirectory {
   /// The files and directories outside the staging directory that are removed after a failure.
   private var created: [String] = []
   private var isFinished = false
+  /// A restore may keep the cluster's ID, and clients such as Patroni then reject a term below one that they have seen. So the
+  /// term is raised with the revision.
+  private let termBump: UInt64
 
   /// A random name, or the end of one, for a file or directory that is not complete yet.
   static func stagingName() -> String {
@@ -41,6 +44,7 @@ final class NewDirectory {
     var path = plan.dataDirectory
     while path.count > 1, path.hasSuffix("/") { path.removeLast() }
     self.path = path
+    termBump = plan.bumpsRevisionBy / 1000
     try Self.checkPlace(plan)
     isInPlace = Files.isTaken(path)
     if !isInPlace { try Files.createDirectories(Files.parent(of: path)) }
@@ -170,7 +174,8 @@ final class NewDirectory {
     )
     let batch = LogBatch(capacity: 512)
     batch.append(snapshot: mark.snapshotMark)
-    batch.append(hardState: HardState(term: mark.term, vote: .none, commit: mark.index))
+    let term = Term(mark.term.rawValue + termBump)
+    batch.append(hardState: HardState(term: term, vote: .none, commit: mark.index))
     try log.append(batch)
     try log.sync()
   }

@@ -72,8 +72,13 @@ package struct SnapshotSource: Sendable {
     return nil
   }
 
-  /// Throws when the digest is missing or does not match the content, unless `skips` is true.
-  func verify(skips: Bool, _ report: @escaping ProgressReport) throws {
+  /// Throws when the digest is missing or does not match the content, unless `skips` is true. `visit` gets the
+  /// content as it is verified.
+  func verify(
+    skips: Bool,
+    _ report: @escaping ProgressReport,
+    visit: (UnsafeRawBufferPointer) throws -> Void = { _ in }
+  ) throws {
     if digest == nil, !skips {
       throw MigrationError.file(
         path: path,
@@ -96,6 +101,7 @@ package struct SnapshotSource: Sendable {
         )
       }
       hash.add(bytes)
+      try visit(bytes)
       try progress.note(offset + count)
     }
     try progress.end()

@@ -8,9 +8,11 @@ import MartletTerminal
 struct MigrateCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "migrate",
-    abstract: "Migrate from etcd to Martlet.",
+    abstract: "Migrate from etcd to Martlet, and back.",
     discussion: "`import` and `export` are older names for `snapshot restore` and `snapshot save`.",
-    subcommands: [Rehearse.self, TakeOver.self, Revert.self, Import.self, Export.self]
+    subcommands: [
+      Rehearse.self, TakeOver.self, Revert.self, ReturnCommand.self, Import.self, Export.self,
+    ]
   )
 
   struct Rehearse: ParsableCommand {

@@ -16,8 +16,12 @@ extension DataDirectory {
     }
   }
 
-  /// Throws if `path` has no data because its restore has not finished. A member would found an empty cluster there.
+  /// The folder that exists while a return to etcd replaces the member's files.
+  package static func unfinishedReturn(in path: String) -> String { path + "/to-etcd" }
+
+  /// Throws if a restore of `path`, or its return to etcd, has not finished. A member would found an empty cluster there.
   package static func refuseUnfinishedRestore(of path: String) throws(DataDirectoryError) {
+    if Files.exists(unfinishedReturn(in: path) + "/NAME") { throw .unfinishedReturn(path) }
     guard !hasData(path: path), let staging = stagingDirectories(of: path).first
     else { return }
     throw .unfinishedRestore(path, staging: staging)

@@ -15,6 +15,7 @@ package enum DataDirectoryError: Error, FileErrorWrapper, Hashable, CustomString
   /// The directory has a file of etcd that the member has not taken over.
   case etcdWentOn(String, file: String)
   case unfinishedRestore(String, staging: String)
+  case unfinishedReturn(String)
   /// The directory has a `StoreLink`, but none of Martlet's other files.
   case incompleteCopy(String)
   /// A database of etcd was written to the store through the `StoreLink`.
@@ -76,6 +77,9 @@ package enum DataDirectoryError: Error, FileErrorWrapper, Hashable, CustomString
       "the restore of \(path) by martletutl is still running or was interrupted; its incomplete files "
         + "are in \(staging). Wait for it or run it again. To start without the restored data, delete "
         + "that directory"
+    case .unfinishedReturn(let path):
+      "the return of \(path) to etcd is still running or was interrupted; repeat `martletutl migrate "
+        + "to-etcd restore`. Either server can start afterwards"
     case .incompleteCopy(let path):
       "data directory \(path) is incomplete: member/snap/db shows that Martlet has used it, but "
         + "member/db is missing. Copy the whole directory, or restore that file to a new --data-dir "

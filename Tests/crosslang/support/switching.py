@@ -22,12 +22,13 @@ PROGRAMS = {"etcd": etcd_program("etcd", "3.5"), "martlet": program("martlet")}
 
 
 class SwitchedCluster(OldCluster):
-    """It begins as etcd 3.5."""
+    """It begins as etcd."""
 
-    def __init__(self, security: str = "own", flags: tuple[str, ...] = ()):
-        super().__init__(security, flags=("--bcrypt-cost=4", *flags))
+    def __init__(self, security: str = "own", flags: tuple[str, ...] = (), size: int = 3, release: str = "3.5"):
+        super().__init__(security, size, ("--bcrypt-cost=4", *flags))
+        self.programs = PROGRAMS | {"etcd": etcd_program("etcd", release)}
         for member in self.old:
-            member.program = PROGRAMS["etcd"]
+            member.program = self.programs["etcd"]
         self.urls = [member.old_url for member in self.old]
         self.variables = environment(self.home) | {
             "SHARED": str(self.home), "ETCDCTL_COMMAND_TIMEOUT": "20s", "ETCDCTL_DIAL_TIMEOUT": "20s"}
@@ -37,7 +38,25 @@ class SwitchedCluster(OldCluster):
 
     def enable_authentication(self) -> None:
         self.shell(self.old[0], "etcdctl user add root:secret; etcdctl role add root;"
-                                "etcdctl user grant-role root root; etcdctl auth enable")
+                                "etcdctl user grant-role root root; etcdctl user add app:secret; etcdctl role add app;"
+                                "etcdctl role grant-permission app readwrite lo --prefix; etcdctl user grant-role app app;"
+                                "etcdctl auth enable")
+
+    def add_learner(self) -> OldMember:
+        """It is not among `old`, and has not been started."""
+        learner = OldMember("learner", self.home, self.old[0].scheme)
+        learner.initial_cluster = f"{self.old[0].initial_cluster},learner={learner.old_peer_url}"
+        learner.flags += [*self.old[0].flags, "--initial-cluster-state=existing"]
+        self.members.append(learner)
+        eventually("the learner", lambda: self.shell(
+            self.old[0], f"etcdctl member add learner --learner --peer-urls={learner.old_peer_url}"), pause=0.5)
+        return learner
+
+    def to_etcd(self, member: OldMember, step: str, *options: str) -> str:
+        """Runs a step of the way back. The output begins with `Error` if it fails."""
+        flags = "" if step == "verify" else "-- $FLAGS"
+        place = '"$SHARED/trial.db"' if step == "check" else '"$SHARED"'
+        return self.shell(member, f"martletutl migrate to-etcd {step} {place} {shlex.join(options)} {flags} 2>&1 || true")
 
     def shell(self, member: OldMember, script: str) -> str:
         own = {"NAME": member.name, "PEER_URL": member.old_peer_url, "MEMBERS": member.initial_cluster,
@@ -50,17 +69,18 @@ class SwitchedCluster(OldCluster):
 
     def run(self, name: str, members: list[OldMember], wait: bool = True) -> None:
         for member in members:
-            member.kill()
+            if member.process:
+                member.kill()
         for member in members:
-            member.program = PROGRAMS[name]
+            member.program = self.programs[name]
             member.start(wait=False)
         for member in members if wait else []:
             member.wait_until_healthy()
 
-    def follow(self, *headings: str) -> str:
-        """Each block runs on its members at once. Returns what the commands have printed."""
+    def follow(self, *headings: str, first: int = 0) -> str:
+        """Each block, from the `first` on, runs on its members at once. Returns what the commands have printed."""
         printed = []
-        for block in (block for heading in headings for block in section_blocks(GUIDE, heading)):
+        for block in [block for heading in headings for block in section_blocks(GUIDE, heading)][first:]:
             members = self.old[:len(block.hosts)]
             if block.language == "kill":
                 for member in members:

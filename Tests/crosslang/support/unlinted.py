@@ -2,7 +2,9 @@
 
 Those files do not change, so their helpers cannot move. Only this module imports them."""
 
+import test_package as debian
 import test_released as released
+import test_v2_patroni as patroni
 from test_abuse import DATA, HEADERS, WINDOW_UPDATE, RawClient, frame, literal
 from test_certificate_matrix import SecureMember, goes_on, is_served
 from test_cluster_disks import Disk, etcd_put, make_follower, run
@@ -37,6 +39,7 @@ __all__ = [
     "block",
     "check_lease",
     "content",
+    "debian",
     "entry",
     "etcd_put",
     "fill",
@@ -52,6 +55,7 @@ __all__ = [
     "mutual",
     "number",
     "patch",
+    "patroni",
     "refusal",
     "refused",
     "released",

@@ -102,7 +102,7 @@ func main() {
 		config := clientv3.Config{Endpoints: os.Args[1:], TLS: must(files.ClientConfig()), Logger: zap.NewNop()}
 		// The others are known by their certificate.
 		if index%2 == 1 {
-			config.Username, config.Password = "root", "secret"
+			config.Username, config.Password = "app", "secret"
 		}
 		clients[index], seen[index] = must(clientv3.New(config)), map[string]int64{}
 		sessions[index] = must(concurrency.NewSession(clients[index], concurrency.WithTTL(int(ttl.Seconds()))))

@@ -12,8 +12,6 @@ from node import ADDRESS, CTR, KUBELET, PROGRAMS, Node
 from support.artifacts import only, output
 
 GUIDE = ROOT / "Sources/Guides/migrating.md"
-NAME = "martlet-vm"
-PEER_URL = f"https://{ADDRESS}:2380"
 
 
 def initialize(node: Node) -> None:
@@ -70,7 +68,7 @@ def wait_for_store(node: Node, kubectl: Kubectl, is_martlet: bool) -> None:
 def test_switch_and_return(release, control_plane):
     node, kubectl = control_plane
     image = node.load_image(only(release, "martlet-*-etcd-image-amd64.tar").read_bytes())
-    variables = f"IMAGE={image} NAME={NAME} PEER_URL={PEER_URL} MEMBERS={NAME}={PEER_URL}\n"
+    variables = f"IMAGE={image}\n"
     preparation, switch = (block.text for block in section_blocks(GUIDE, "Kubernetes with kubeadm"))
     definitions = variables + re.sub(r"(?m)^(cp|kubectl) .*\n", "", preparation)
     kubectl("create", "deployment", "app", f"--image={assembled_images.PAUSE}")
@@ -83,8 +81,11 @@ def test_switch_and_return(release, control_plane):
         on_martlet = scale_application(kubectl, 2)
         assert on_etcd < on_martlet
 
+    node.send(only(release, "martlet-*-linux-*.tar.gz"), "martlet.tar.gz")
+    node.run("tar -xf martlet.tar.gz && install $(find . -path '*/bin/martletutl') /usr/local/bin")
+    save, restore, verify = (block.text for block in section_blocks(GUIDE, "Return a control plane to etcd"))
     with ConfigMapWriter(kubectl, "return"):
-        for block in section_blocks(GUIDE, "Return a control plane to etcd"):
-            node.run(definitions + block.text)
+        node.run(definitions + save + restore)
         wait_for_store(node, kubectl, is_martlet=False)
+        node.run(definitions + save.splitlines(keepends=True)[0] + verify)
         assert on_martlet < scale_application(kubectl, 3)

@@ -5,6 +5,7 @@ import MartletCrypto
 import MartletFiles
 import MartletMVCC
 import MartletMember
+import MartletMemberFiles
 import MartletReplica
 import MartletStorage
 import MartletThreads

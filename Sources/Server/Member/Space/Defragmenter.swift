@@ -1,6 +1,7 @@
 import Glibc
 package import Logging
 import MartletEvents
+import MartletMemberFiles
 package import MartletReplica
 package import MartletStorage
 package import MartletTelemetry

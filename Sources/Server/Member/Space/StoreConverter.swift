@@ -1,5 +1,6 @@
 import Logging
 import MartletFiles
+import MartletMemberFiles
 import MartletReplica
 package import MartletStorage
 import MartletTelemetry

@@ -2,11 +2,11 @@ import Glibc
 
 /// The size and the available space of a file system.
 package struct DiskSpace {
-  let totalBytes: Int
-  let freeBytes: Int
+  package let totalBytes: Int
+  package let freeBytes: Int
 
   /// Nil when the file system of `path` cannot be queried.
-  init?(at path: String) {
+  package init?(at path: String) {
     var status = statvfs()
     guard statvfs(path, &status) == 0 else { return nil }
     func bytes(_ blocks: some BinaryInteger) -> Int {
