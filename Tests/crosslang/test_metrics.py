@@ -154,7 +154,8 @@ def test_keys_ranges_and_gates():
                   for found in (before, after)]
         assert counts[1] == counts[0] + 1
         gates = after["etcd_server_feature_enabled"]["samples"]
-        assert [labels["name"] for _, labels, on in gates if on] == ["CompactHashCheck"]
+        assert [labels["name"] for _, labels, on in gates if on] == [
+            "CompactHashCheck", "FastLeaseKeepAlive", "TxnModeWriteWithSharedBuffer"]
 
 
 def test_bucket_bounds_as_etcd(etcd, martlet):

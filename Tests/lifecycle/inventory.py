@@ -26,7 +26,9 @@ OMITTED = {
         martletutl db metadata, martletutl key generate, martletutl completion,
         martletutl version, martletutl migrate rehearse, options, downgrade validate""",
     "changes only the version that etcd's clients see": "downgrade enable, downgrade cancel",
-    "returns to etcd, which the tests of the switch cover": "martletutl migrate revert",
+    "returns to etcd, which the tests of the switch cover": """
+        martletutl migrate revert, martletutl migrate to-etcd check, martletutl migrate to-etcd save,
+        martletutl migrate to-etcd restore, martletutl migrate to-etcd verify""",
     "only writes keys and leases as an application does, which the soak test covers": """
         txn, edit, cp, mv, import, lease grant, lease keep-alive, lease revoke, lock, elect,
         make-mirror, check datascale, check perf""",

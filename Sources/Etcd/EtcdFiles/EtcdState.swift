@@ -121,8 +121,9 @@ struct EtcdState {
       DataDirectory.lacksEtcdDatabase(path: dataDirectory)
       ? DataDirectory.retiredEtcdDatabase(path: dataDirectory) : database
     let input = try EtcdRecoveryInput(path, snapDirectory, log, report)
-    let hasWholeLog: Bool = input.fold.firstIndex == LogIndex(1)
-    guard input.fold.snapshot.index > input.applied, !hasWholeLog else { return input }
+    // After a restore, the first keys are only in the database, so even a whole log cannot replace it.
+    let canCatchUp: Bool = input.fold.firstIndex == LogIndex(1) && input.applied > .zero
+    guard input.fold.snapshot.index > input.applied, !canCatchUp else { return input }
     // A snapshot of the leader had been received, and had not replaced the database yet.
     let digits = String(input.fold.snapshot.index.rawValue, radix: 16)
     let received =

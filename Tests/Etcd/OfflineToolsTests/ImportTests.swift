@@ -56,9 +56,9 @@ import Testing
     #expect(found.hashRevision == EtcdFile.revision)
     #expect(found.compactRevision == EtcdFile.compacted)
     #expect(
-      throws: MigrationError.flags("revision 4 has been compacted; the compact revision is 4")
+      throws: MigrationError.flags("revision 3 has been compacted; the compact revision is 4")
     ) {
-      try OfflineHash(of: store, revision: 4)
+      try OfflineHash(of: store, revision: 3)
     }
     #expect(
       throws: MigrationError.flags("revision 12 is a future revision; the current revision is 11")

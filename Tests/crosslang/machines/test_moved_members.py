@@ -102,7 +102,7 @@ def test_a_cloned_disk_does_not_replace_its_member(switch, end):
         first.ctl("put k v")
         if end == "by itself":
             assert clone.process.wait(120) == 1
-            assert "one data directory is a copy of the other" in clone.log()
+            assert "one data directory is a copy of the other" in clone.log() and "Do not delete it" in clone.log()
         clone.stop()
 
     remedy(administrator, "a copy of b is running at 10.1.0.9", {"Stop the copy": stop})

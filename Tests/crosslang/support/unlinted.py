@@ -2,7 +2,6 @@
 
 Those files do not change, so their helpers cannot move. Only this module imports them."""
 
-import test_package as debian
 import test_released as released
 import test_v2_patroni as patroni
 from test_abuse import DATA, HEADERS, WINDOW_UPDATE, RawClient, frame, literal
@@ -18,6 +17,10 @@ from test_released import answer, check_lease
 from test_rolling_upgrade import RELEASED, VARIABLE, ReleasedCluster
 from test_take_over import content, refusal
 from test_tls import Files, TLSMember, mutual
+
+# isort: split
+# Its own imports need the names above.
+import test_package as debian
 
 __all__ = [
     "APP",

@@ -23,7 +23,7 @@ struct FieldDecoder: Decoder {
     do {
       return try decoder.decode(Wrapped<Value>.self, from: data).value
     } catch DecodingError.dataCorrupted(let context)
-      where context.codingPath.isEmpty && context.debugDescription.contains("not valid JSON")
+      where (try? decoder.decode(AnyValue.self, from: data)) == nil
     {
       let reason: String =
         "it is not valid JSON, which has no NaN or Infinity; for plain text, use the coder .text"
@@ -48,6 +48,11 @@ struct FieldDecoder: Decoder {
 
   func singleValueContainer() throws -> any SingleValueDecodingContainer {
     Single(base: try base.singleValueContainer())
+  }
+
+  /// Decodes from any valid JSON.
+  private struct AnyValue: Decodable {
+    init(from decoder: any Decoder) {}
   }
 
   /// Makes Foundation decode a value through a `FieldDecoder`.
