@@ -45,36 +45,17 @@ package enum EtcdExport {
       throw MigrationError.exists("\(path) exists")
     }
     guard let directory = store.directory, let own = directory.identity,
-      let metadata = store.summary.metadata
+      let metadata = store.summary.metadata, let log = try store.log.get()
     else {
       return try run(store.base, named: store.path, to: path, report)
     }
-    let (log, _) = try Recovery.restore(
-      log: SegmentedLog.read(
-        directory: directory.logPath,
-        files: PosixFileSystem(),
-        metadata: LogMetadata(clusterID: own.clusterID, memberID: own.memberID),
-        key: store.base.encoding.key,
-        from: metadata.applied.index
-      ),
-      applied: metadata.applied,
-      installed: store.base.metadata(StoredMetadata.installKey).map { try LogMark(decoding: $0) }
-    )
-    let (term, index) =
-      log.entries.last.map { ($0.term, $0.index) } ?? (log.snapshotTerm, log.snapshotIndex)
+    let (term, index) = log.end
     var base: LMDBStorage = store.base
     if store.unappliedCount > 0 || origin != nil && index > metadata.applied.index {
       base = try copy(of: base, in: Files.parent(of: path))
       try base.replay(log, after: metadata, report)
     }
-    if let origin {
-      guard (origin.term, origin.index) == (term, index) else {
-        throw MigrationError.file(
-          path: directory.path,
-          reason:
-            "its log and its store do not end together; start and stop the member once, or return with --absent"
-        )
-      }
+    if origin != nil {
       let alarms: AlarmTable? = try base.metadata(AlarmTable.metadataKey).map {
         try AlarmTable(decoding: $0)
       }
@@ -152,12 +133,30 @@ package enum EtcdExport {
       { piece in
         digest.add(piece)
         done += piece.count
-        written = Result { try file.write(piece) }
+        written = Result { try file.writeBehind(piece) }
       }
     ) {
       try written.get()
       try progress.note(done)
     }
     try file.write(digest.value)
+  }
+}
+
+extension RestoredState {
+  var end: (term: Term, index: LogIndex) {
+    entries.last.map { ($0.term, $0.index) } ?? (snapshotTerm, snapshotIndex)
+  }
+}
+
+extension OpenFile {
+  /// Appends, and lets the disk work meanwhile, which shortens the final sync.
+  func writeBehind(_ bytes: UnsafeRawBufferPointer) throws(FileError) {
+    try write(bytes)
+    let end: Int = try size()
+    try FileError.check(.write, path) { () -> Int32 in
+      errno = DiskCalls().beginWriting(descriptor, end - bytes.count..<end)
+      return errno == 0 ? 0 : -1
+    }
   }
 }

@@ -30,11 +30,31 @@ package final class OfflineStore {
   package let unappliedCount: Int
   /// Locks the data directory as long as the store is open.
   let directory: DataDirectory?
+  /// The log as the member would recover it, with the entries that it had written but not synced; nil for a file.
+  private(set) lazy var log: Result<RestoredState?, any Error> = Result {
+    guard let directory, let own = directory.identity, let applied = summary.metadata?.applied
+    else { return nil }
+    return try Recovery.restore(
+      log: SegmentedLog.read(
+        directory: directory.logPath,
+        files: PosixFileSystem(),
+        metadata: LogMetadata(clusterID: own.clusterID, memberID: own.memberID),
+        key: base.encoding.key,
+        from: applied.index
+      ),
+      applied: applied,
+      installed: base.metadata(StoredMetadata.installKey).map { try LogMark(decoding: $0) }
+    ).state
+  }
 
   /// Throws `MigrationError`, `DataDirectoryError` (`inUse` when a server uses the directory),
-  /// `StorageError` or `LogError`.
-  package init(_ origin: Origin, keyring: Keyring? = nil, _ report: @escaping ProgressReport) throws
-  {
+  /// `StorageError` or `LogError`. Without `countsUnapplied`, it does not read the log, and the count is 0.
+  package init(
+    _ origin: Origin,
+    keyring: Keyring? = nil,
+    countsUnapplied: Bool = true,
+    _ report: @escaping ProgressReport
+  ) throws {
     var key: SecretKey?
     switch origin {
     case .dataDirectory(let path, let logDirectory):
@@ -61,8 +81,11 @@ package final class OfflineStore {
     do {
       summary = try StoreSummary(reading: base, path: path)
       let applied = summary.metadata?.applied.index ?? .zero
-      unappliedCount =
-        try directory.map { try OfflineDirectory.unappliedCount($0, key: key, after: applied) } ?? 0
+      if let directory, countsUnapplied {
+        unappliedCount = try OfflineDirectory.unappliedCount(directory, key: key, after: applied)
+      } else {
+        unappliedCount = 0
+      }
     } catch {
       base.close()
       throw error

@@ -64,12 +64,16 @@ def test_round_trips_with_a_log_directory_a_learner_and_an_absent_member(tmp_pat
                 pause()
                 for member in present:
                     member.kill()
-                assert all("saved" in cluster.to_etcd(member, "save") for member in present)
-                assert all("can start" in cluster.to_etcd(member, "restore", f"--absent={absent.name}") for member in present)
+                for member in present:
+                    assert "saved" in cluster.to_etcd(member, "save")
+                for member in present:
+                    assert "can start" in cluster.to_etcd(member, "restore", f"--absent={absent.name}")
                 cluster.run("etcd", present)
                 cluster.run("martlet", [absent], wait=False)
                 pause()
                 absent.kill()
+                if number % 2 == 0:
+                    (absent.data / "member/db/store.mdb").write_bytes(b"damaged")
                 assert "can start" in cluster.to_etcd(absent, "restore", f"--absent={absent.name}")
                 cluster.run("etcd", [absent])
                 for member in cluster.old:

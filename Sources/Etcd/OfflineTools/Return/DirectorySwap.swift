@@ -37,8 +37,9 @@ struct DirectorySwap {
     for folder in [path, member, "\(member)/snap", logDirectory] {
       try DataDirectory.checkAccess(folder)
     }
+    // Only folders, because an overlay file system reports another device for its files.
     for entry in try [member, "\(member)/snap"] + movedEntries(of: member)
-    where Files.exists(entry) && Self.device(of: entry) != Self.device(of: path) {
+    where Files.exists("\(entry)/.") && Self.device(of: entry) != Self.device(of: path) {
       throw MigrationError.file(
         path: entry,
         reason: "is on another file system than the data directory, so it cannot be set aside"
@@ -168,7 +169,7 @@ struct DirectorySwap {
     _ report: @escaping ProgressReport
   ) throws {
     try write(to: target) { output in
-      try source.verify(skips: false, report) { try output.write($0) }
+      try source.verify(skips: false, report) { try output.writeBehind($0) }
     }
   }
 }

@@ -75,9 +75,8 @@ package struct EtcdReturn {
     }
     let identity: DirectoryIdentity = try identity()
     let path: String = ReturnSnapshot.path(of: identity.memberID, in: folder)
-    let origin: OfflineStore.Origin = .dataDirectory(directory.path, logDirectory: logDirectory)
-    let store = try OfflineStore(origin, keyring: keyring, report)
-    let own: SnapshotOrigin = try logEnd(of: identity)
+    let store: OfflineStore = try openStore(report)
+    let own: SnapshotOrigin = origin(of: identity, in: store)
     if let earlier = try? ReturnSnapshot(path: path).content.origin {
       try ReturnChoice.checkHistory(of: [earlier], own: own)
     }
@@ -136,26 +135,33 @@ package struct EtcdReturn {
       return (origin, hasEntries ? .etcd : .unusedEtcd)
     }
     let identity: DirectoryIdentity = try identity()
+    _ = try directory.readDataKey(with: keyring)
+    // A damaged member can return as an absent one.
+    let own: SnapshotOrigin = origin(of: identity, in: try? openStore(report))
     try directory.lock()
-    return (try logEnd(of: identity), .martlet)
+    return (own, .martlet)
   }
 
-  private func logEnd(of identity: DirectoryIdentity) throws -> SnapshotOrigin {
+  private func openStore(_ report: @escaping ProgressReport) throws -> OfflineStore {
+    try OfflineStore(
+      .dataDirectory(directory.path, logDirectory: logDirectory),
+      keyring: keyring,
+      countsUnapplied: false,
+      report
+    )
+  }
+
+  /// A log whose end is unknown counts as newer than any other.
+  private func origin(of identity: DirectoryIdentity, in store: OfflineStore?) -> SnapshotOrigin {
+    let end: (term: Term, index: LogIndex)? = try? store?.log.get()?.end
     // The lock file is created with the directory, and never written.
     var lock = stat()
     stat(StateFile.lock.path(in: directory.path), &lock)
-    let log: LogRemains = SegmentedLog.remains(
-      directory: directory.logPath,
-      files: PosixFileSystem(),
-      key: try directory.readDataKey(with: keyring),
-      discardsTornTail: true
-    )
-    // A log whose end is unknown counts as newer than any other.
     return SnapshotOrigin(
       clusterID: identity.clusterID,
       memberID: identity.memberID,
-      term: log.last?.term ?? Term(.max),
-      index: log.last?.index ?? .zero,
+      term: end?.term ?? Term(.max),
+      index: end?.index ?? .zero,
       directory: UInt64(lock.st_ino)
         ^ UInt64(truncatingIfNeeded: lock.st_mtim.tv_sec << 30 | lock.st_mtim.tv_nsec)
     )
