@@ -73,11 +73,13 @@ package struct EtcdRaftFiles {
 
   /// Up to 3.5, etcd reads the member list from its v2 store.
   private static func v2Store(_ members: [Member]) -> JSONValue {
-    func folder(_ path: String, _ children: JSONValue) -> JSONValue {
-      ["Path": .string(path), "Children": children]
-    }
-    func leaf(_ path: String, _ value: JSONValue) -> JSONValue {
-      ["Path": .string(path), "Value": .string(String(decoding: value.encoded(), as: UTF8.self))]
+    func node(_ path: String, value: JSONValue? = nil, children: JSONValue? = nil) -> JSONValue {
+      [
+        "Path": .string(path), "CreatedIndex": .integer(0), "ModifiedIndex": .integer(0),
+        "ExpireTime": .string("0001-01-01T00:00:00Z"),
+        "Value": .string(String(decoding: value?.encoded() ?? [], as: UTF8.self)),
+        "Children": children,
+      ]
     }
     let nodes: [JSONValue.Field] = members.map { member in
       let path: String = "/0/members/\(member.id)"
@@ -88,14 +90,18 @@ package struct EtcdRaftFiles {
         "name": .string(member.name), "clientURLs": .strings(member.clientURLs),
       ]
       let attributes: JSONValue = [
-        "raftAttributes": leaf("\(path)/raftAttributes", raft),
-        "attributes": leaf("\(path)/attributes", own),
+        "raftAttributes": node("\(path)/raftAttributes", value: raft),
+        "attributes": node("\(path)/attributes", value: own),
       ]
-      return ("\(member.id)", folder(path, attributes))
+      return ("\(member.id)", node(path, children: attributes))
     }
-    let system: JSONValue = folder("/0", ["members": folder("/0/members", .object(nodes))])
+    let system: JSONValue = node(
+      "/0",
+      children: ["members": node("/0/members", children: .object(nodes))]
+    )
     return [
-      "Root": folder("/", ["0": system, "1": folder("/1", [:])]), "CurrentVersion": .integer(2),
+      "Root": node("/", children: ["0": system, "1": node("/1", children: [:])]),
+      "CurrentIndex": .integer(0), "CurrentVersion": .integer(2),
     ]
   }
 }
