@@ -57,7 +57,6 @@ extension DecodingError {
 
   private static func explain(_ reason: String, at path: [any CodingKey]) -> String {
     let parts: [String] = path.map { $0.intValue.map { "[\($0)]" } ?? ".\($0.stringValue)" }
-    let clause: Substring = reason.hasSuffix(".") ? reason.dropLast() : reason[...]
-    return path.isEmpty ? String(clause) : "field \(parts.joined().trimmingPrefix(".")): \(clause)"
+    return path.isEmpty ? reason : "field \(parts.joined().trimmingPrefix(".")): \(reason)"
   }
 }
