@@ -13,7 +13,7 @@ package enum ClientCertificateState: String, Sendable {
 
   /// A renewal is due this long before the expiry, but only in the last quarter of the validity.
   package static let noticeSecondsMax: Int64 = 30 * 86_400
-  /// A shorter notice would leave nobody the time to act. Such a certificate is meant to expire, or a program renews it.
+  /// A shorter notice would leave an operator no time to act. Such a certificate is meant to expire, or a program renews it.
   private static let noticeSecondsMin: Int64 = 86_400
   /// How long a use counts before the expiry. This covers a weekly job.
   private static let useSeconds: Int64 = 8 * 86_400
