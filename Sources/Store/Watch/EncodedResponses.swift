@@ -85,6 +85,9 @@ struct EncodedResponses: ~Copyable {
     return last.lastMain != main && last.count + bytes > bytesMax
   }
 
+  /// The length of the last chunk's body.
+  var lastChunkBytes: Int { chunks[chunks.count - 1].count }
+
   mutating func beginChunk(main: Int64) {
     chunks.append(
       Chunk(
@@ -120,11 +123,7 @@ struct EncodedResponses: ~Copyable {
       chunks[index].direct = nil
     }
     let before = scratch.count
-    let event = frame.eventBytes
-    let pairLength = 1 + ByteWriter.varintLength(UInt64(pair.count)) + pair.count
-    scratch.append(field: 11, lengthOfContent: event.count + pairLength)
-    scratch.append(event)
-    scratch.append(field: 3, content: pair)
+    frame.appendField(withPrevious: pair, to: &scratch)
     closeEvent(frame, bytes: scratch.count - before)
   }
 

@@ -15,7 +15,12 @@ extension WatchHub {
     guard hasNewReady else { return nil }
     hasNewReady = false
     replayRecent()
-    guard !isScanning, !ready.isEmpty else { return nil }
+    guard !isScanning else { return nil }
+    if let scan = continueSurvey() {
+      isScanning = true
+      return scan
+    }
+    guard !ready.isEmpty else { return nil }
     isScanning = true
     return makeScan()
   }
@@ -29,10 +34,7 @@ extension WatchHub {
     hasFailedRead = false
     switch outcome {
     case .events(let block):
-      // The scan may have skipped events that a range compaction has removed.
-      for slot in ready where watchers[slot].next < rangeCompactedRevision(of: slot) {
-        cancelCompacted(slot, of: stream(of: slot))
-      }
+      cancelRangeCompacted()
       let isDistant = ready.contains {
         watchers[$0].flags.contains(.inScan) && watchers[$0].next > block.through.rawValue + 1
       }
@@ -41,15 +43,27 @@ extension WatchHub {
       dispatch(block, above: block.after.rawValue, to: .inScan)
       hasLoadedPairs = false
       settle(.inScan, through: block.through.rawValue)
+    case .large(let revision):
+      beginSurvey(of: revision)
+    case .part(let part):
+      note(part)
     case .compacted(let revision):
       cancelReady(compacted: revision.rawValue) { $0.next < revision.rawValue }
-    case .failed(.unreadable):
+    case .failed(.unreadable), .failed(.compacted):
       // The watches stay ready, and the next scan tries again.
-      break
+      survey = nil
     case .failed:
+      survey = nil
       cancelReady(reason: Self.corruptReason) { $0.flags.contains(.inScan) }
     }
     answerAllProgress()
+  }
+
+  /// A scan may have skipped events that a range compaction has removed.
+  func cancelRangeCompacted() {
+    for slot in ready where watchers[slot].next < rangeCompactedRevision(of: slot) {
+      cancelCompacted(slot, of: stream(of: slot))
+    }
   }
 
   static let corruptReason = "etcdserver: corrupt cluster"
@@ -80,15 +94,15 @@ extension WatchHub {
   private func makeScan() -> EventScan {
     let oldest = takeTurn()
     var from = Int64.max
-    var spans: Set<Int32> = []
     var wantsPrevious = false
     for slot in ready where watchers[slot].next >= oldest {
       watchers[slot].flags.insert(.inScan)
       from = min(from, watchers[slot].next)
       wantsPrevious = wantsPrevious || watchers[slot].flags.contains(.previousPair)
-      if spans.count <= Self.filterSpansMax { spans.insert(watchers[slot].span) }
     }
-    var scan = EventScan(from: Revision(from))
+    var scan = EventScan(from: Revision(from), filter: scanFilter())
+    scan.limits = limits.revision
+    scan.wantsPreviousPairs = wantsPrevious
     isScanLoading = wantsPrevious && loadingScansLeft > 0
     if isScanLoading { loadingScansLeft -= 1 }
     scan.loadsPreviousPairs = isScanLoading
@@ -97,14 +111,24 @@ extension WatchHub {
       let bufferBytes = ready.reduce(0) { max($0, output.bufferBytes(of: watchers[$1].token)) }
       scan.bytesMax = bufferBytes * 15 / 32
     }
-    guard spans.count <= Self.filterSpansMax else { return scan }
-    scan.filter = spans.map { span in
-      EventScan.Span(
-        key: [UInt8](index.spans[span].keyBytes),
-        end: [UInt8](index.spans[span].endBytes)
-      )
-    }
     return scan
+  }
+
+  /// The spans of the watches in the scan; nil if they are too many for a filter.
+  func scanFilter() -> [EventScan.Span]? {
+    var spans: Set<Int32> = []
+    for slot in ready where watchers[slot].flags.contains(.inScan) {
+      spans.insert(watchers[slot].span)
+      if spans.count > Self.filterSpansMax { return nil }
+    }
+    return spans.map(keys(of:))
+  }
+
+  func keys(of span: Int32) -> EventScan.Span {
+    EventScan.Span(
+      key: [UInt8](index.spans[span].keyBytes),
+      end: [UInt8](index.spans[span].endBytes)
+    )
   }
 
   /// The oldest revision that a watch in the next scan may lack. Scans serve all ready watches, so that those which are
@@ -124,19 +148,24 @@ extension WatchHub {
   private static let filterSpansMax = 16
 
   /// Notes that the watches that still have `mark` were sent everything up to `revision`.
-  private func settle(_ mark: Watcher.Flags, through revision: Int64) {
+  func settle(_ mark: Watcher.Flags, through revision: Int64) {
     var position = ready.count - 1
     while position >= 0 {
       let slot = ready[position]
       if watchers[slot].flags.contains(mark) {
         watchers[slot].flags.remove(mark)
-        watchers[slot].next = max(watchers[slot].next, revision + 1)
-        let stream = stream(of: slot)
-        stream.announced = max(stream.announced, revision)
-        if watchers[slot].next > delivered { becomeSynced(slot) }
+        noteSent(through: revision, to: slot)
       }
       position -= 1
     }
+  }
+
+  /// Notes that an unsynced watch was sent everything up to `revision`, which may make it synced.
+  func noteSent(through revision: Int64, to slot: Int32) {
+    watchers[slot].next = max(watchers[slot].next, revision + 1)
+    let stream = stream(of: slot)
+    stream.announced = max(stream.announced, revision)
+    if watchers[slot].next > delivered { becomeSynced(slot) }
   }
 
   private func cancelReady(
@@ -192,7 +221,12 @@ extension WatchHub {
     watchers[last].readyIndex = position
   }
 
+  /// Arranges for `resume`. The end of a stream's transfers does that in any case.
   func awaitWritable(_ stream: WatchStream) {
+    if stream.transfers.isEmpty { awaitOutput(stream) }
+  }
+
+  func awaitOutput(_ stream: WatchStream) {
     guard !stream.awaitsWritable else { return }
     stream.awaitsWritable = true
     output.notifyWhenWritable(stream.token)

@@ -30,7 +30,7 @@ extension WatchHub {
   private func markGap(through revision: Int64) {
     guard revision > delivered else { return }
     for case let stream? in streams {
-      let isWritable = output.isWritable(stream.token)
+      let isWritable = isWritable(stream)
       var slot = stream.head
       while slot != noIndex {
         if !watchers[slot].flags.contains(.unsynced), watchers[slot].next <= revision {
@@ -49,17 +49,30 @@ extension WatchHub {
   func dispatch(_ block: EventBlock, above main: Int64, to audience: Watcher.Flags) {
     headRevision = 0
     dispatchedThrough = min(block.through.rawValue, delivered)
+    forEachSpan(of: block, above: main) { span, firstHit in
+      sendToWatches(firstHit, of: block.block, to: audience, watching: span)
+    }
+    while let slot = damaged.popLast() {
+      cancel(slot, of: stream(of: slot), reason: Self.corruptReason)
+    }
+    while let slot = outdated.popLast() { cancelCompacted(slot, of: stream(of: slot)) }
+  }
+
+  /// Calls `body` for each span that has events in the block after revision `main`, with the first of them in `hits`.
+  @inline(__always)
+  func forEachSpan(
+    of block: EventBlock,
+    above main: Int64,
+    _ body: (_ span: Int32, _ firstHit: Int32) -> Void
+  ) {
     match(block.block.bytes, block.count, above: main)
     for span in touched {
       let first = index.spans[span].firstHit
       index.spans[span].firstHit = noIndex
       index.spans[span].lastHit = noIndex
-      sendToWatches(first, of: block.block, to: audience, watching: span)
+      body(span, first)
     }
     withExtendedLifetime(block) {}
-    while let slot = damaged.popLast() {
-      cancel(slot, of: stream(of: slot), reason: Self.corruptReason)
-    }
     touched.removeAll(keepingCapacity: true)
     hits.removeAll(keepingCapacity: hits.capacity < Self.keptHitsMax)
   }
@@ -111,6 +124,7 @@ extension WatchHub {
       slot = next
     }
     chunks.removeAll()
+    if !largeForms.isEmpty { largeForms = [:] }
   }
 
   /// Sends events that other watches may need in the same form, and encodes them only for the first.
@@ -119,11 +133,12 @@ extension WatchHub {
     var made = chunks.known(form) ?? 0..<0
     if chunks.known(form) == nil {
       let firstMain = hits[Int(firstHit)].frame.main
+      if let large = largeForms[form.rawValue] { return transfer(large, to: slot) }
       var hit = firstHit
-      do throws(StoreError) {
+      do throws(WriteFailure) {
         made = try write(&hit, from: firstMain, form, bytesMax: limits.writtenBytesMax)
       } catch {
-        return readFailed(error, for: slot, from: firstMain)
+        return writeFailed(error, for: slot, from: firstMain, isShared: true)
       }
       chunks.share(made, of: block, severalWatches: true)
       chunks.note(made, as: form)
@@ -142,18 +157,54 @@ extension WatchHub {
     var bytesLeft = limits.writtenBytesMax
     repeat {
       let own: Range<Int>
-      do throws(StoreError) {
+      do throws(WriteFailure) {
         own = try write(&hit, from: revision, form, bytesMax: bytesLeft, isOneChunk: true)
       } catch {
-        return readFailed(error, for: slot, from: revision)
+        return writeFailed(error, for: slot, from: revision, isShared: false)
       }
       defer { chunks.drop(own) }
       chunks.share(own, of: block, severalWatches: false)
       guard let rest = send(own, to: slot) else { return }
       revision = rest
       bytesLeft -= chunks.chunks[own.lowerBound].count
-    } while bytesLeft >= 0 && output.isWritable(watchers[slot].token)
+    } while bytesLeft >= 0 && isWritable(slot)
     leaveRest(from: revision, of: slot)
+  }
+
+  /// Why no response was encoded.
+  private enum WriteFailure: Error {
+    /// A previous pair cannot be read.
+    case read(StoreError)
+    /// The first revision with wanted events is large. It begins with this hit.
+    case large(firstHit: Int32)
+  }
+
+  private func writeFailed(
+    _ failure: WriteFailure,
+    for slot: Int32,
+    from revision: Int64,
+    isShared: Bool
+  ) {
+    switch failure {
+    case .read(let error):
+      readFailed(error, for: slot, from: revision)
+    case .large(let firstHit):
+      let form: Watcher.Flags = watchers[slot].flags.intersection(.formMask)
+      let main: Int64 = hits[Int(firstHit)].frame.main
+      let large = LargeEvents(
+        revision: store.pinEvents(of: main, withPreviousPairs: form.contains(.previousPair)),
+        extent: extent(from: firstHit)
+      )
+      if isShared { largeForms[form.rawValue] = large }
+      transfer(large, to: slot)
+    }
+  }
+
+  private func transfer(_ large: LargeEvents, to slot: Int32) {
+    guard let revision = large.revision, revision.main >= rangeCompactedRevision(of: slot) else {
+      return outdated.append(slot)
+    }
+    beginTransfer(of: revision, large.extent, to: slot)
   }
 
   /// Handles a watch for whose events from `revision` on a previous pair could not be read. An event without it would
@@ -185,16 +236,24 @@ extension WatchHub {
   /// Encodes, as chunks, those of the hits from `revision` on that watches of this form want. It stops
   /// between two revisions when the chunks are long enough. (A delete is short in its block, but it may be
   /// long with its key's previous pair.) `hit` is then the first that was left out.
+  /// It also stops before a large revision, such as `largeMain`.
   ///
-  /// Throws, with no chunk added, when a previous pair cannot be read.
+  /// Throws with no chunk added.
   private func write(
     _ hit: inout Int32,
     from revision: Int64,
     _ form: Watcher.Flags,
     bytesMax: Int,
-    isOneChunk: Bool = false
-  ) throws(StoreError) -> Range<Int> {
+    isOneChunk: Bool = false,
+    before largeMain: Int64 = .max
+  ) throws(WriteFailure) -> Range<Int> {
     let start = chunks.chunks.count
+    let revisionBytesMax: Int =
+      form.contains(.previousPair)
+      ? limits.revision.bytesWithPreviousPairs : limits.revision.eventBytes
+    /// The revision of the last event, and where it begins in the last chunk.
+    var last: (main: Int64, offset: Int) = (0, 0)
+    var firstWantedHit: Int32 = noIndex
     var following = hit
     while following != noIndex {
       hit = following
@@ -202,7 +261,9 @@ extension WatchHub {
       following = hits[Int(hit)].next
       let main = frame.main
       guard main >= revision, !form.contains(frame.isDelete ? .noDelete : .noPut) else { continue }
-      if chunks.isFull(since: start, main: main, bytesMax: bytesMax) { break }
+      if chunks.isFull(since: start, main: main, bytesMax: main < largeMain ? bytesMax : 0) {
+        break
+      }
       let bytes = frame.fieldBytes.count
       if chunks.needsNewChunk(
         since: start,
@@ -213,6 +274,24 @@ extension WatchHub {
         if isOneChunk, chunks.isFull(since: start, main: main, bytesMax: 0) { break }
         chunks.beginChunk(main: main)
       }
+      if firstWantedHit == noIndex { firstWantedHit = hit }
+      if main != last.main {
+        last = (main, chunks.lastChunkBytes)
+      } else if chunks.lastChunkBytes - last.offset > revisionBytesMax {
+        chunks.drop(start..<chunks.chunks.count)
+        guard hits[Int(firstWantedHit)].frame.main < main else {
+          throw .large(firstHit: firstWantedHit)
+        }
+        hit = firstWantedHit
+        return try write(
+          &hit,
+          from: revision,
+          form,
+          bytesMax: bytesMax,
+          isOneChunk: isOneChunk,
+          before: main
+        )
+      }
       encodedEventCount += 1
       guard form.contains(.previousPair) else {
         chunks.append(frame)
@@ -222,7 +301,7 @@ extension WatchHub {
         try appendWithPrevious(frame)
       } catch {
         chunks.drop(start..<chunks.chunks.count)
-        throw error
+        throw .read(error)
       }
     }
     return start..<chunks.chunks.count
@@ -234,7 +313,7 @@ extension WatchHub {
     guard !range.isEmpty else { return nil }
     let (token, id) = (watchers[slot].token, watchers[slot].id)
     for chunk in range {
-      guard output.isWritable(token) else {
+      guard isWritable(slot) else {
         becomeUnsynced(slot, at: chunks.chunks[chunk].firstMain)
         awaitWritable(stream(of: slot))
         return nil
@@ -267,7 +346,7 @@ extension WatchHub {
   /// more data.
   func leaveRest(from revision: Int64, of slot: Int32) {
     becomeUnsynced(slot, at: revision)
-    if output.isWritable(watchers[slot].token) {
+    if isWritable(slot) {
       makeReady(slot)
     } else {
       awaitWritable(stream(of: slot))

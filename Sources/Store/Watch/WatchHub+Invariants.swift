@@ -10,7 +10,9 @@ extension WatchHub {
       return "\(watchers.count) watches, of which \(ready.count) are ready, contradict \(counts)"
     }
     if recent.through > delivered { return "a recent block was not delivered" }
-    guard hits.isEmpty, touched.isEmpty, damaged.isEmpty else { return "a block is half delivered" }
+    guard hits.isEmpty, touched.isEmpty, damaged.isEmpty, outdated.isEmpty else {
+      return "a block is half delivered"
+    }
     guard streams.count + counts.watches <= Self.checkedCountMax else { return nil }
     var (total, unsynced): (Int, Int) = (0, 0)
     for case let stream? in streams {
@@ -25,6 +27,9 @@ extension WatchHub {
   private func findFault(in stream: WatchStream) -> String? {
     if stream.slot == noIndex { return "it is closed" }
     if stream.progressTarget != nil, !stream.isWaiting { return "its progress request is lost" }
+    if let first = stream.transfers.first, !first.isDue, !stream.awaitsWritable, !stream.isAborted {
+      return "its transfer will never continue"
+    }
     var (total, unsynced, notified): (Int, Int, Int) = (0, 0, 0)
     var slot: Int32 = stream.head
     while slot != noIndex, total <= stream.watchCount {
@@ -37,7 +42,11 @@ extension WatchHub {
         }
       } else if !watcher.flags.isDisjoint(with: [.inScan, .inReplay]) {
         return "watch \(watcher.id) catches up without being ready"
-      } else if isBehind, !stream.awaitsWritable {
+      } else if watcher.flags.contains(.inTransfer) {
+        guard isBehind, stream.transfers.contains(where: { $0.slot == slot }) else {
+          return "watch \(watcher.id) has lost its transfer"
+        }
+      } else if isBehind, !stream.awaitsWritable, stream.transfers.isEmpty {
         return "watch \(watcher.id) will never catch up"
       }
       total += 1

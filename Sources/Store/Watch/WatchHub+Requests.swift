@@ -103,6 +103,7 @@ extension WatchHub {
     stream.head = slot
     ids.insert(Self.hash(stream.token, watchers[slot].id), slot)
     stream.watchCount += 1
+    stream.watchCountMax = max(stream.watchCountMax, stream.watchCount)
     counts.watches += 1
     observer?.watchAdded(slot: Int(slot))
     return slot
@@ -173,6 +174,7 @@ extension WatchHub {
         reason.withUTF8 { head.append(field: 6, content: UnsafeRawBufferPointer($0)) }
       }
     }
+    if !stream.transfers.isEmpty { continueTransfers(of: stream) }
   }
 
   /// Sends a response without events.
@@ -185,6 +187,7 @@ extension WatchHub {
     head.removeAll()
     output.header.write(revision: Revision(revision), into: &head)
     body(&head)
+    guard stream.transfers.first?.hasBegun != true else { return postpone(head.bytes, on: stream) }
     output.send(stream.token, head.bytes, UnsafeRawBufferPointer(start: nil, count: 0))
   }
 }
@@ -206,7 +209,7 @@ extension WatchHub {
   /// Responds to a pending progress request if all events up to its revision were sent.
   func answerProgress(_ stream: WatchStream) {
     guard let target = stream.progressTarget else { return }
-    guard output.isWritable(stream.token) else { return awaitWritable(stream) }
+    guard isWritable(stream) else { return awaitWritable(stream) }
     guard isSynced(stream, at: target) else { return }
     stream.progressTarget = nil
     announce(delivered, on: stream) { $0.append(field: 2, varint: Self.noWatchID) }
@@ -252,7 +255,7 @@ extension WatchHub {
   }
 
   private func notifyIdle(_ stream: WatchStream) {
-    let isTold = output.isWritable(stream.token) && delivered >= stream.announced
+    let isTold = isWritable(stream) && delivered >= stream.announced
     var slot = stream.head
     while slot != noIndex {
       let flags = watchers[slot].flags

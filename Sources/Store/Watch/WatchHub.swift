@@ -1,3 +1,4 @@
+import DequeModule
 import MartletBase
 package import MartletMVCC
 
@@ -9,6 +10,9 @@ package import MartletMVCC
 /// data when there was an event for it. The hub keeps only the first revision that such a watch lacks. It
 /// catches up when its stream is writable: from the recent blocks if they reach back far enough, otherwise
 /// from the store, in scans that all unsynced watches share.
+///
+/// A revision that is too large for memory is not encoded here. Each of its watches is unsynced while a `RevisionTransfer` sends
+/// it in pieces.
 ///
 /// The hub does no I/O of its own and uses no clock. Only one thread may use it.
 package final class WatchHub {
@@ -39,6 +43,8 @@ package final class WatchHub {
   var distantScanCount = 0
   /// Watches that are to be cancelled after the block at hand, because a previous pair is damaged.
   var damaged: [Int32] = []
+  /// Watches that are to be cancelled after the block at hand, because a large revision is compacted already.
+  var outdated: [Int32] = []
   /// Whether a previous pair could not be read since the last scan was finished. The owner should then pause before it
   /// passes on the outcome of a scan, which repeats the read.
   package internal(set) var hasFailedRead = false
@@ -50,6 +56,16 @@ package final class WatchHub {
   /// a watch advances however quickly the page cache evicts them.
   var hasLoadedPairs = false
   var recent = RecentBlocks()
+  /// The large revision that the scans are going through.
+  var survey: RevisionSurvey?
+  /// The transfers by the slots of their watches.
+  var transfers: [Int32: RevisionTransfer] = [:]
+  /// The transfers whose streams are ready for another piece, in order.
+  var dueTransfers: Deque<RevisionTransfer> = []
+  /// How many transfers `nextTransfer` has returned that were not passed to `finish` yet.
+  var runningTransferCount: Int = 0
+  /// How many streams have transfers.
+  var transferringStreamCount: Int = 0
   /// Streams with a progress request that was not answered yet.
   var progressWaiters: [WatchStream] = []
   var phase = 0
@@ -62,6 +78,8 @@ package final class WatchHub {
   var touched: [Int32] = []
   var head = ByteWriter(capacity: 128)
   var chunks = EncodedResponses()
+  /// The revisions that were found large for the span at hand, by the form of their events.
+  var largeForms: [UInt16: LargeEvents] = [:]
   /// The revision of the header with which `head` begins, and the length of that header.
   var headRevision: Int64 = 0
   var headerLength = 0
@@ -123,6 +141,8 @@ package final class WatchHub {
   package func closeStream(_ stream: WatchStream) {
     guard stream.slot != noIndex else { return }
     while stream.head != noIndex { remove(stream.head, of: stream) }
+    if !stream.transfers.isEmpty { transferringStreamCount -= 1 }
+    stream.transfers = []
     stream.progressTarget = nil
     streams[Int(stream.slot)] = nil
     freeStreams.append(stream.slot)
@@ -140,6 +160,23 @@ package final class WatchHub {
   package func becameWritable(_ stream: WatchStream) {
     guard stream.slot != noIndex else { return }
     stream.awaitsWritable = false
+    if stream.transfers.isEmpty { resume(stream) } else { continueTransfers(of: stream) }
+  }
+
+  /// Whether events or progress can be sent on the stream now.
+  func isWritable(_ stream: WatchStream) -> Bool {
+    stream.transfers.isEmpty && output.isWritable(stream.token)
+  }
+
+  /// The same for the stream of a watch.
+  @inline(__always)
+  func isWritable(_ slot: Int32) -> Bool {
+    transferringStreamCount == 0
+      ? output.isWritable(watchers[slot].token) : isWritable(stream(of: slot))
+  }
+
+  /// Lets the watches of a stream without transfers catch up.
+  func resume(_ stream: WatchStream) {
     if stream.unsyncedCount > 0 {
       var slot = stream.head
       while slot != noIndex {
@@ -167,6 +204,7 @@ package final class WatchHub {
       stream.unsyncedCount -= 1
       counts.slowWatches -= 1
     }
+    if watcher.flags.contains(.inTransfer) { transfers.removeValue(forKey: slot)?.slot = noIndex }
     if watcher.spanPrevious != noIndex {
       watchers[watcher.spanPrevious].spanNext = watcher.spanNext
     } else {

@@ -23,6 +23,26 @@ package protocol WatchOutput: AnyObject {
   /// Sends a response that consists of `head` and a long body, which is passed by reference so that several streams can
   /// share it.
   func send(_ stream: UInt64, _ head: UnsafeRawBufferPointer, shared body: SharedBytes)
+
+  /// The longest response that the stream's client can receive, in bytes.
+  func messageBytesMax(of stream: UInt64) -> Int
+
+  /// Begins a response of `length` bytes, which follow through `sendPart`. Nothing else is sent on the stream before the last.
+  func beginMessage(_ stream: UInt64, length: Int)
+
+  func sendPart(_ stream: UInt64, _ part: SharedBytes)
+
+  /// Ends a stream that cannot be continued, with an error after which its client resumes the watches. The owner must then
+  /// call `WatchHub.closeStream`.
+  func abort(_ stream: UInt64, because fault: WatchStreamFault)
+}
+
+/// Why a stream ends in the middle of a large revision.
+package enum WatchStreamFault: Equatable, Sendable {
+  /// The rest of the revision cannot be read.
+  case read(StoreError)
+  /// Too many responses to the client's requests wait for the end of the revision.
+  case tooManyRequests
 }
 
 /// The limits of one hub.
@@ -40,6 +60,13 @@ package struct WatchLimits: Sendable {
   /// The longest fragment, in bytes, for a watch that asked for fragments. One with a single event may be
   /// longer.
   package var fragmentBytesMax = 1_572_864
+  /// From which size on a revision is read and sent in pieces.
+  package var revision = RevisionLimits()
+  /// The size in bytes of such a piece, unless it is a fragment.
+  package var pieceBytes: Int = 256 << 10
+  /// The bytes of responses without events that may wait for the end of a large revision, besides those of one creation and one
+  /// cancellation for each watch of the stream.
+  package var deferredBytesMax: Int = 256 << 10
   /// The size in bytes of the recent blocks that are kept for watches that are slightly behind.
   package var recentBytesMax = MemoryBudget.process.scaled(8 << 20)
 

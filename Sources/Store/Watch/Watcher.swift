@@ -1,3 +1,5 @@
+import DequeModule
+
 /// One watch of a stream: a record of 64 bytes in the hub.
 struct Watcher: BitwiseCopyable {
   /// The watch's ID on its stream.
@@ -25,6 +27,7 @@ struct Watcher: BitwiseCopyable {
   /// - synced: not `unsynced`. It may be `future`.
   /// - behind, and its stream takes no data: `unsynced`, and `readyIndex` is `noIndex`.
   /// - behind, and ready to catch up: `unsynced`, and in `WatchHub.ready`. Only here it may be `inScan` or `inReplay`.
+  /// - behind, at a large revision: `unsynced` and `inTransfer`.
   struct Flags: OptionSet, BitwiseCopyable {
     let rawValue: UInt16
 
@@ -49,6 +52,8 @@ struct Watcher: BitwiseCopyable {
     static let inScan = Flags(rawValue: 1 << 8)
     /// Takes part in the replay of recent blocks.
     static let inReplay = Flags(rawValue: 1 << 9)
+    /// Has a `RevisionTransfer` for revision `next`.
+    static let inTransfer = Flags(rawValue: 1 << 10)
   }
 }
 
@@ -78,6 +83,15 @@ package final class WatchStream {
   var isWaiting = false
   /// The part of the notification interval in which the stream's idle watches are sent their progress.
   var phase = 0
+  /// The large revisions that are to be sent, in order. Only the first is in progress.
+  var transfers: Deque<RevisionTransfer> = []
+  /// The responses without events that wait for the end of the first transfer, and their size in bytes.
+  var deferred: [[UInt8]] = []
+  var deferredBytes: Int = 0
+  /// The highest `watchCount` so far.
+  var watchCountMax: Int = 0
+  /// The output was told to end the stream. Its transfers stay, so that nothing more is sent.
+  var isAborted: Bool = false
 
   init(token: UInt64) {
     self.token = token

@@ -130,6 +130,8 @@ struct StoreInstallTests {
       last = revision.rawValue
     case .failed(let error):
       return "\(error)"
+    case .large, .part:
+      return "a single put counts as a large revision"
     case .events(let block):
       if block.after.rawValue != last { return "events after \(block.after), not \(last)" }
       let found = block.count

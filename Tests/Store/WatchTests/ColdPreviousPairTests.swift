@@ -52,6 +52,24 @@ final class ColdPreviousPairTests {
     }
   }
 
+  /// The events are short, so one scan would have room for all of them.
+  @Test(arguments: [false, true])
+  func aScanLoadsABoundedAmountOfPreviousPairs(isOneRevision: Bool) throws {
+    let value = String(repeating: "v", count: 200_000)
+    for number in 0..<60 { try harness.put("k\(number)", value) }
+    harness.cleanUp()
+    let stream = watch()
+    if isOneRevision { try harness.delete("k", "l") }
+    for number in 0..<60 { try harness.delete("k\(number)") }
+    harness.hub.deliver(try #require(harness.store.takeEvents()))
+    let outcome = harness.run(try #require(harness.hub.nextWork()))
+    if case .events(let block) = outcome { #expect((1..<30).contains(block.count)) }
+    harness.hub.finish(outcome)
+    harness.settle()
+    let events = harness.take(stream).flatMap(\.events)
+    #expect(events.map { $0.prevKV?.value.count } == Array(repeating: 200_000, count: 60))
+  }
+
   @Test(arguments: [1, 3])
   func aScanLoadsPairsThatAreNotInMemory(watchCount: Int) throws {
     let streams = (0..<watchCount).map { _ in watch() }

@@ -17,6 +17,11 @@ final class RecordedOutput: WatchOutput {
   var awaited: Set<UInt64> = []
   var sharedBodies = 0
   var streamBufferBytes = 256 << 10
+  var messageBytesMax = Int(Int32.max)
+  /// The messages that are being sent in parts.
+  var incomplete: [UInt64: (bytes: [UInt8], length: Int)] = [:]
+  var partSizes: [Int] = []
+  var aborted: [UInt64: WatchStreamFault] = [:]
 
   var header: ResponseHeader {
     ResponseHeader(clusterID: ClusterID(7), memberID: MemberID(8), raftTerm: Term(9))
@@ -32,6 +37,7 @@ final class RecordedOutput: WatchOutput {
   }
 
   func send(_ stream: UInt64, _ head: UnsafeRawBufferPointer, _ body: UnsafeRawBufferPointer) {
+    #expect(incomplete[stream] == nil && aborted[stream] == nil)
     do {
       let response = try Pb.WatchResponse(decoding: [UInt8](head) + [UInt8](body))
       #expect(response.encoded() == [UInt8](head) + [UInt8](body), "not in canonical form")
@@ -45,6 +51,33 @@ final class RecordedOutput: WatchOutput {
   func send(_ stream: UInt64, _ head: UnsafeRawBufferPointer, shared body: SharedBytes) {
     sharedBodies += 1
     body.withUnsafeBytes { send(stream, head, $0) }
+  }
+
+  func messageBytesMax(of stream: UInt64) -> Int { messageBytesMax }
+
+  func beginMessage(_ stream: UInt64, length: Int) {
+    #expect(length <= messageBytesMax)
+    #expect(incomplete.updateValue(([], length), forKey: stream) == nil)
+  }
+
+  /// Each part counts as a response for `room`.
+  func sendPart(_ stream: UInt64, _ part: SharedBytes) {
+    guard var message = incomplete.removeValue(forKey: stream) else {
+      Issue.record("a part belongs to no message")
+      return
+    }
+    partSizes.append(part.count)
+    message.bytes += part.array
+    #expect(message.bytes.count <= message.length)
+    guard message.bytes.count < message.length else {
+      return message.bytes.withUnsafeBytes { send(stream, $0, .init(start: nil, count: 0)) }
+    }
+    incomplete[stream] = message
+    if let left = room[stream] { room[stream] = max(left - 1, 0) }
+  }
+
+  func abort(_ stream: UInt64, because fault: WatchStreamFault) {
+    #expect(aborted.updateValue(fault, forKey: stream) == nil)
   }
 }
 
@@ -163,8 +196,23 @@ final class WatchHarness {
   }
 
   func settle() {
-    while let scan = hub.nextWork() { hub.finish(store.run(scan, reader: reader)) }
+    while step() {}
   }
+
+  /// Does one read for the hub. Returns false if it needs none.
+  @discardableResult
+  func step() -> Bool {
+    if let scan = hub.nextWork() {
+      hub.finish(run(scan))
+    } else if let transfer = hub.nextTransfer() {
+      hub.finish(transfer, run(transfer))
+    } else {
+      return false
+    }
+    return true
+  }
+
+  func run(_ transfer: RevisionTransfer) -> EventPieces.Outcome { transfer.run(reader: reader) }
 
   func run(_ scan: EventScan) -> EventScan.Outcome { store.run(scan, reader: reader) }
 

@@ -7,8 +7,9 @@ import Testing
 /// Streams, watches, writes and compactions in random order. A simple model says what each watch
 /// must get.
 @Suite struct WatchModelTests {
-  @Test(arguments: 1...120) func randomInterleavings(seed: UInt64) throws {
-    var run = try ModelRun(seed: seed)
+  @Test(arguments: 1...120, [false, true])
+  func randomInterleavings(seed: UInt64, hasLargeRevisions: Bool) throws {
+    var run = try ModelRun(seed: seed, hasLargeRevisions: hasLargeRevisions)
     for _ in 0..<400 { try run.step() }
     try run.finish()
   }
@@ -20,6 +21,10 @@ private struct ModelStream {
   var watches: [Int64: ModelWatch] = [:]
   var ended: Set<Int64> = []
   var hasPendingProgress = false
+  /// The watch whose last response was a fragment.
+  var fragmentedID: Int64?
+  /// Whether another watch was created or cancelled since, which makes etcd's client drop the fragments.
+  var hasLostFragments = false
 }
 
 /// One watch as the model knows it.
@@ -53,7 +58,9 @@ private struct ModelRun {
   var scan: EventScan?
   var outcome: EventScan.Outcome?
 
-  init(seed: UInt64) throws {
+  var transfers: [(transfer: RevisionTransfer, outcome: EventPieces.Outcome?)] = []
+
+  init(seed: UInt64, hasLargeRevisions: Bool) throws {
     self.seed = seed
     random = SeededGenerator(seed: seed)
     var limits = WatchLimits()
@@ -61,11 +68,15 @@ private struct ModelRun {
     limits.fragmentBytesMax = 80
     limits.recentBytesMax = [0, 1000, 100_000][random.below(3)]
     limits.writtenBytesMax = [1, 300, 1 << 20][random.below(3)]
+    if hasLargeRevisions {
+      limits.revision.eventBytes = [1, 1, 60][random.below(3)]
+      limits.pieceBytes = [1, 50][random.below(2)]
+    }
     harness = try WatchHarness(limits: limits)
   }
 
   mutating func step() throws {
-    switch random.below(24) {
+    switch random.below(30) {
     case 0..<7: try write()
     case 7: try compact()
     case 8, 9: create()
@@ -78,7 +89,8 @@ private struct ModelRun {
     case 17, 18: takeBlock()
     case 19, 20: deliver()
     case 21: loseBlocks()
-    default: work()
+    case 22..<26: work()
+    default: transfer()
     }
     try receive()
   }
@@ -140,6 +152,9 @@ private struct ModelRun {
     let low = max(compacted, 1) + 1
     compacted = low + Int64(random.below(Int(harness.current - low) + 1))
     try harness.compact(compacted, isLazy: random.oneIn(2))
+    guard random.oneIn(2) else { return }
+    harness.store.revokePins()
+    harness.cleanUp()
   }
 
   private mutating func create() {
@@ -168,16 +183,22 @@ private struct ModelRun {
     guard let index = streams.indices.randomElement(using: &random),
       let id = streams[index].watches.keys.sorted().randomElement(using: &random)
     else { return }
-    try? receive()
-    guard streams[index].watches[id] != nil else { return }
     harness.hub.cancel(id, on: streams[index].stream)
-    let arrived = harness.output.arrived[streams[index].stream.token] ?? []
+    // The response may wait for the end of a large revision.
+    let token = streams[index].stream.token
+    guard harness.output.incomplete[token] == nil, streams[index].fragmentedID == nil else {
+      return
+    }
+    let arrived = harness.output.arrived[token] ?? []
     #expect(arrived.contains { $0.watchID == id && $0.canceled }, "seed \(seed)")
   }
 
   private mutating func close() {
     guard !streams.isEmpty else { return }
-    let index = random.below(streams.count)
+    close(random.below(streams.count))
+  }
+
+  private mutating func close(_ index: Int) {
     harness.hub.closeStream(streams[index].stream)
     harness.output.awaited.remove(streams[index].stream.token)
     _ = harness.take(streams[index].stream)
@@ -232,6 +253,17 @@ private struct ModelRun {
     }
   }
 
+  /// The same for the pieces of large revisions, several of which are made at a time.
+  private mutating func transfer() {
+    while let due = harness.hub.nextTransfer() { transfers.append((due, nil)) }
+    guard let index = transfers.indices.randomElement(using: &random) else { return }
+    if let done = transfers[index].outcome {
+      harness.hub.finish(transfers.remove(at: index).transfer, done)
+    } else {
+      transfers[index].outcome = harness.run(transfers[index].transfer)
+    }
+  }
+
   // MARK: Checks
 
   private mutating func receive() throws {
@@ -239,9 +271,30 @@ private struct ModelRun {
       let responses = harness.take(streams[index].stream)
       for response in responses { try check(response, index) }
     }
+    for index in streams.indices.reversed() {
+      guard let fault = harness.output.aborted[streams[index].stream.token] else { continue }
+      #expect(fault == .read(.compacted) && compacted > 0, "seed \(seed)")
+      close(index)
+    }
+    #expect(harness.hub.findFault() == nil, "seed \(seed)")
+  }
+
+  /// Checks that no other response comes between fragments, unless their watch is being cancelled.
+  private mutating func checkFragmentOrder(_ response: Pb.WatchResponse, _ index: Int) {
+    if let id = streams[index].fragmentedID {
+      guard response.watchID == id else {
+        #expect(response.created || response.canceled, "seed \(seed): \(response.text)")
+        streams[index].hasLostFragments = true
+        return
+      }
+      #expect(response.canceled || !streams[index].hasLostFragments, "seed \(seed)")
+    }
+    streams[index].hasLostFragments = false
+    streams[index].fragmentedID = response.fragment ? response.watchID : nil
   }
 
   private mutating func check(_ response: Pb.WatchResponse, _ index: Int) throws {
+    checkFragmentOrder(response, index)
     let revision = response.header?.revision ?? 0
     if response.watchID == -1 {
       #expect(streams[index].hasPendingProgress, "seed \(seed)")
@@ -328,11 +381,12 @@ private struct ModelRun {
     takeBlock()
     while !blocks.isEmpty { deliver() }
     for _ in 0..<10_000 {
-      let wasIdle = scan == nil && outcome == nil
+      let wasIdle = scan == nil && outcome == nil && transfers.isEmpty
       work()
-      if wasIdle && scan == nil { break }
+      transfer()
+      try receive()
+      if wasIdle && scan == nil && transfers.isEmpty { break }
     }
-    try receive()
     #expect(harness.hub.counts.slowWatches == 0, "seed \(seed)")
     var total = 0
     for stream in streams {

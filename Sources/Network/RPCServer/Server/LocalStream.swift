@@ -29,6 +29,9 @@ final class LocalStream: RequestOutput {
 
   var caller: CallerIdentity { call.caller }
 
+  /// Whether each message is assembled in memory before the caller gets it.
+  var assemblesMessages: Bool { !call.takesParts }
+
   /// Whether the caller has taken everything.
   var isWritable: Bool { waiting.isEmpty }
 

@@ -169,6 +169,9 @@ package struct ServerCall {
     return slot.stream?.isWritable ?? slot.local?.isWritable ?? false
   }
 
+  /// Whether the caller is in this process and needs each message as a whole, so that sending it in parts saves no memory.
+  package var assemblesMessages: Bool { loop.runningSlot(id)?.local?.assemblesMessages ?? false }
+
   /// How many bytes wait for the client to take them.
   package var bufferedBytes: Int {
     guard let slot = loop.runningSlot(id) else { return 0 }

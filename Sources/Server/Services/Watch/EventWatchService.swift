@@ -1,3 +1,4 @@
+import Logging
 import MartletAuth
 import MartletBase
 import MartletConfiguration
@@ -12,7 +13,7 @@ import MartletWatch
 import NIOCore
 
 /// The Watch service of one event loop: turns calls into streams of the loop's `WatchHub`, delivers events to
-/// the hub, and has the reader pool make the scans that it needs.
+/// the hub, and has the reader pool make the scans and the pieces of large revisions that it needs.
 ///
 /// Confined to its event loop; `Sendable` only so that other threads can hand it back to that loop.
 final class EventWatchService: WatchService, @unchecked Sendable {
@@ -184,6 +185,7 @@ final class EventWatchService: WatchService, @unchecked Sendable {
   private func work() {
     loop.eventLoop.assertInEventLoop()
     if let scan = hub.nextWork() { submit(scan) }
+    while let transfer = hub.nextTransfer() { submit(transfer) }
     tellStatistics()
   }
 
@@ -206,7 +208,32 @@ final class EventWatchService: WatchService, @unchecked Sendable {
     if !submitted { hub.abandonScan() }
   }
 
-  /// How long to wait before a scan is repeated that failed because the store could not be read.
+  /// The pool refuses only when the member stops, which ends all streams.
+  private func submit(_ transfer: RevisionTransfer) {
+    loop.shared.readers.submitShort(waitsForDisk: transfer.readsPreviousPairs) { [loop] reader in
+      let outcome: EventPieces.Outcome = transfer.run(reader: reader)
+      let finish: @Sendable () -> Void = { self.finish(transfer, outcome) }
+      if case .failed(.unreadable) = outcome {
+        loop.eventLoop.scheduleTask(in: Self.unreadablePause, finish)
+      } else {
+        loop.eventLoop.execute(finish)
+      }
+    }
+  }
+
+  private func finish(_ transfer: RevisionTransfer, _ outcome: EventPieces.Outcome) {
+    if case .oversized = outcome {
+      output.warn(
+        "cancelled a watch because the events of one revision do not fit into a message",
+        transfer.token,
+        ["revision": .stringConvertible(transfer.revision)]
+      )
+    }
+    hub.finish(transfer, outcome)
+    workDone()
+  }
+
+  /// How long to wait before a read is repeated that failed because the store could not be read.
   private static let unreadablePause = TimeAmount.milliseconds(100)
 
   private func tellStatistics() {

@@ -1,9 +1,12 @@
+import Logging
 import MartletBase
 import MartletConfiguration
+import MartletEvents
 import MartletMVCC
 import MartletMember
 import MartletRPC
 import MartletRPCServer
+import MartletTelemetry
 import MartletWatch
 import NIOCore
 
@@ -31,6 +34,10 @@ final class WatchCallOutput: WatchOutput {
   /// milliseconds. A few busy streams therefore buffer more than other calls.
   private static let deepBufferBytes = max(MemoryBudget.process.scaled(2 << 20), callBufferBytes)
   private static let deepCallsMax = min(16, max(1, budgetBytes / 4 / deepBufferBytes))
+  /// No gRPC client accepts a longer message.
+  private static let messageBytesMax: Int = Int(Int32.max)
+  /// A caller in this process that assembles a message needs several times its length.
+  private static let assembledBytesMax: Int = MemoryBudget.process.scaled(32 << 20)
   private static let checkInterval = TimeAmount.milliseconds(10)
 
   init(loop: RequestLoop) {
@@ -121,6 +128,46 @@ final class WatchCallOutput: WatchOutput {
 
   func send(_ stream: UInt64, _ head: UnsafeRawBufferPointer, shared body: SharedBytes) {
     call(of: stream)?.send(head: head, body: body)
+  }
+
+  func messageBytesMax(of stream: UInt64) -> Int {
+    call(of: stream)?.assemblesMessages == true ? Self.assembledBytesMax : Self.messageBytesMax
+  }
+
+  func beginMessage(_ stream: UInt64, length: Int) {
+    call(of: stream)?.beginMessage(length: length)
+  }
+
+  func sendPart(_ stream: UInt64, _ part: SharedBytes) {
+    call(of: stream)?.sendPart(part)
+  }
+
+  func abort(_ stream: UInt64, because fault: WatchStreamFault) {
+    let reason: String =
+      switch fault {
+      case .read(.compacted): "the revision was compacted while the client was reading it"
+      case .read: "the revision could not be read"
+      case .tooManyRequests: "too many responses were waiting for the end of the revision"
+      }
+    warn("ended a watch stream within a large revision", stream, ["reason": .string(reason)])
+    let status: RPCStatus = .unavailable("martlet: the watch stream was interrupted: \(reason)")
+    // The end of the call closes the stream, and the hub must be called later.
+    loop.eventLoop.execute { [loop] in
+      loop.calls.abort(CallID(rawValue: stream), status)
+      loop.calls.flush()
+    }
+  }
+
+  /// Logs a warning about the client of a stream, unless there are too many.
+  func warn(_ message: Logger.Message, _ stream: UInt64, _ details: Logger.Metadata) {
+    guard let call = call(of: stream), let suppressed = loop.responder.cutOffs.admit() else {
+      return
+    }
+    var fields: Logger.Metadata = details
+    fields["remote"] = .string(call.peerAddress)
+    if let name = call.peerCommonName { fields["common-name"] = .string(name) }
+    fields.addSuppressedCount(suppressed)
+    loop.shared.logger.warning(message, metadata: fields)
   }
 
   /// Nil once the member has found damage. Its streams are about to end with UNAVAILABLE, after which clients resume

@@ -21,6 +21,8 @@ final class WatcherClient {
   /// The position of that revision in the oracle's events.
   private var cursor = 0
   private var isCreated = false
+  /// The events of the fragments since the last complete response.
+  private var fragments: [Mvccpb.Event] = []
   private(set) var received = 0
 
   init(_ simulation: Simulation) {
@@ -70,6 +72,7 @@ final class WatcherClient {
     disconnect()
     member = chosen
     isCreated = false
+    fragments = []
     try chosen.input { [self] member in
       guard self.member === member else { return }
       token = member.watches.open(
@@ -79,7 +82,8 @@ final class WatcherClient {
           rangeEnd: rangeEnd,
           startRevision: next,
           progressNotify: simulation.random.oneIn(3),
-          prevKV: previousPair
+          prevKV: previousPair,
+          fragment: simulation.random.oneIn(3)
         )
       )
       simulation.note("watch", member.node, UInt64(next), token)
@@ -97,6 +101,11 @@ final class WatcherClient {
 
   // MARK: Responses
 
+  /// The member has ended the stream.
+  func streamEnded(_ token: UInt64) {
+    if token == self.token { disconnect() }
+  }
+
   func receive(_ bytes: [UInt8], _ token: UInt64) throws {
     guard member != nil, token == self.token else { return }
     guard let response = try? Etcdserverpb.WatchResponse(decoding: bytes) else {
@@ -112,7 +121,8 @@ final class WatcherClient {
     if response.canceled { return try cancelled(response) }
     if !response.events.isEmpty {
       guard isCreated else { throw Violation(.watchStart, "events before the watch is created") }
-      try receive(response.events)
+      fragments += response.events
+      if !response.fragment { try receive(exchange(&fragments, with: [])) }
     } else if !response.created {
       try checkProgress(revision)
     }

@@ -15,6 +15,9 @@ final class SimulatedWatches: WatchOutput {
     var isAwaited = false
     /// The time at which the last response arrives. Later ones do not overtake it.
     var arrival: UInt64 = 0
+    /// The bytes of a message that is sent in parts, and how many are missing.
+    var message: [UInt8] = []
+    var missingBytes: Int = 0
   }
 
   private unowned let simulation: Simulation
@@ -46,6 +49,9 @@ final class SimulatedWatches: WatchOutput {
     var limits = WatchLimits()
     limits.responseBytes = Self.responseBytes
     limits.recentBytesMax = 2 << 10
+    // In half of the lives, nearly every revision with several events is large.
+    limits.revision.eventBytes = seed.isMultiple(of: 2) ? 1 : 200
+    limits.pieceBytes = 100
     let made = WatchHub(store: store, output: self, limits: limits, seed: seed)
     hub = made
     return made
@@ -62,13 +68,23 @@ final class SimulatedWatches: WatchOutput {
     work()
   }
 
-  /// Runs the scan that lagging watches need, and delivers its outcome a little later.
+  /// Runs the reads that the hub needs, and delivers their outcomes a little later.
   private func work() {
-    defer { simulation.check(hub?.findFault(), at: node) }
-    guard let hub, let scan = hub.nextWork() else { return }
-    let outcome = store.run(scan, reader: reader)
+    guard let hub else { return }
+    if let scan = hub.nextWork() {
+      let outcome = store.run(scan, reader: reader)
+      finishLater { $0.finish(outcome) }
+    }
+    while let transfer = hub.nextTransfer() {
+      let outcome: EventPieces.Outcome = transfer.run(reader: reader)
+      finishLater { $0.finish(transfer, outcome) }
+    }
+    simulation.check(hub.findFault(), at: node)
+  }
+
+  private func finishLater(_ finish: @escaping (WatchHub) -> Void) {
     node.member?.later(UInt64(100 + simulation.random.below(5000)) * 1000) { member in
-      member.watches.hub?.finish(outcome)
+      if let hub = member.watches.hub { finish(hub) }
       member.watches.work()
     }
   }
@@ -86,6 +102,7 @@ final class SimulatedWatches: WatchOutput {
         var demand = WatchDemand(key: key, rangeEnd: end)
         demand.startRevision = request.startRevision
         demand.previousPair = request.prevKV
+        demand.fragment = request.fragment
         demand.progressNotify = request.progressNotify
         openHub.create(demand, on: stream)
       }
@@ -132,7 +149,31 @@ final class SimulatedWatches: WatchOutput {
     post([UInt8](head) + [UInt8](body), on: stream)
   }
 
+  func messageBytesMax(of stream: UInt64) -> Int { Int(Int32.max) }
+
+  func beginMessage(_ stream: UInt64, length: Int) {
+    connections[stream]?.missingBytes = length
+  }
+
+  func sendPart(_ stream: UInt64, _ part: SharedBytes) {
+    connections[stream]?.message += part.array
+    connections[stream]?.missingBytes -= part.count
+    guard let connection = connections[stream], connection.missingBytes == 0 else {
+      return post(on: stream) { _ in }
+    }
+    connections[stream]?.message = []
+    post(connection.message, on: stream)
+  }
+
+  func abort(_ stream: UInt64, because fault: WatchStreamFault) {
+    post(on: stream) { $0.streamEnded(stream) }
+  }
+
   private func post(_ bytes: [UInt8], on token: UInt64) {
+    post(on: token) { try $0.receive(bytes, token) }
+  }
+
+  private func post(on token: UInt64, _ arrive: @escaping (WatcherClient) throws -> Void) {
     guard let connection = connections[token] else { return }
     let delay = UInt64(100 + simulation.random.below(connection.watcher.slownessMicroseconds))
     let arrival = max(simulation.now + delay * 1000, connection.arrival)
@@ -140,7 +181,7 @@ final class SimulatedWatches: WatchOutput {
     connections[token]?.underWay += 1
     let watcher = connection.watcher
     simulation.queue.add(at: arrival) { [weak self] in
-      try watcher.receive(bytes, token)
+      try arrive(watcher)
       try self?.arrived(token)
     }
   }

@@ -21,6 +21,21 @@ package struct EventBlock: Sendable {
   package let through: Revision
 
   static let frameBytes = 32
+
+  /// The first `count` events, which must be those before revision `main`.
+  func prefix(_ count: Int, before main: Int64) -> EventBlock {
+    EventBlock(block: block, count: count, after: after, through: Revision(main - 1))
+  }
+
+  func forEachFrame(_ body: (EventFrame) -> Void) {
+    guard let base = block.bytes.baseAddress else { return }
+    defer { withExtendedLifetime(block) {} }
+    var frame = EventFrame(base: base)
+    for _ in 0..<count {
+      body(frame)
+      frame = frame.next
+    }
+  }
 }
 
 /// One event of a block. Valid while the block's bytes are.
@@ -60,6 +75,25 @@ package struct EventFrame {
     UnsafeRawBufferPointer(start: field + fieldLength - eventLength, count: eventLength)
   }
 
+  /// Appends the event as a field of a response, with its key's previous pair if there is one.
+  package func appendField(withPrevious pair: UnsafeRawBufferPointer?, to writer: inout ByteWriter)
+  {
+    guard let pair else { return writer.append(fieldBytes) }
+    writer.append(field: 11, lengthOfContent: eventLength + Self.fieldLength(of: pair.count))
+    writer.append(eventBytes)
+    writer.append(field: 3, content: pair)
+  }
+
+  /// How many bytes `appendField` appends.
+  func fieldLength(withPrevious pair: UnsafeRawBufferPointer?) -> Int {
+    guard let pair else { return fieldLength }
+    return Self.fieldLength(of: eventLength + Self.fieldLength(of: pair.count))
+  }
+
+  private static func fieldLength(of contentBytes: Int) -> Int {
+    1 + ByteWriter.varintLength(UInt64(contentBytes)) + contentBytes
+  }
+
   /// The frame after this one, if there is one.
   @inline(__always)
   package var next: EventFrame { EventFrame(base: field + fieldLength) }
@@ -77,11 +111,16 @@ package struct EventFrame {
 struct EventWriter: ~Copyable {
   private var writer: ByteWriter
   private(set) var count = 0
+  /// Once `byteCount` exceeds this, further events are left out, and the owner must discard the others.
+  let bytesMax: Int
 
+  /// The events of a larger batch are left for watches to read from the store.
+  static let batchBytesMax: Int = max(MemoryBudget.process.scaled(16 << 20), 1 << 20)
   static let capacityInitial = 4096
   static let capacityMax = 256 << 10
 
-  init() {
+  init(bytesMax: Int = batchBytesMax) {
+    self.bytesMax = bytesMax
     writer = ByteWriter(capacity: Self.capacityInitial)
   }
 
@@ -93,7 +132,7 @@ struct EventWriter: ~Copyable {
     isTombstone: Bool,
     encoded: UnsafeRawBufferPointer
   ) {
-    guard let key = KeyValueBytes.key(of: encoded) else { return }
+    guard writer.count <= bytesMax, let key = KeyValueBytes.key(of: encoded) else { return }
     let main = UInt64(bitPattern: revision.main)
     let pairLength = encoded.count + (isTombstone ? 1 + ByteWriter.varintLength(main) : 0)
     let pairHead = 1 + ByteWriter.varintLength(UInt64(pairLength))

@@ -11,9 +11,10 @@ final class PinTable: Sendable {
     var epoch = Int.max
     var isRevocable = false
     var isRevoked = false
-    var isInUse = false
+    /// The steps in progress. The watches of a large revision share one pin.
+    var useCount: Int = 0
 
-    var isHeld: Bool { !isRevoked || isInUse }
+    var isHeld: Bool { !isRevoked || useCount > 0 }
 
     static let free = Slot(revision: .max)
   }
@@ -60,13 +61,13 @@ final class PinTable: Sendable {
   func beginUse(_ slot: Int) -> Bool {
     state.withLock { state in
       guard !state.slots[slot].isRevoked else { return false }
-      state.slots[slot].isInUse = true
+      state.slots[slot].useCount += 1
       return true
     }
   }
 
   func endUse(_ slot: Int) {
-    state.withLock { $0.slots[slot].isInUse = false }
+    state.withLock { $0.slots[slot].useCount -= 1 }
   }
 
   func isRevoked(_ slot: Int) -> Bool {

@@ -188,12 +188,21 @@ package final class StoreReader {
     through last: Int64,
     _ visit: RevisionVisitor
   ) throws(StoreError) {
+    try scan(
+      from: ChangeRevision(main: first, sub: 0),
+      through: ChangeRevision(main: last, sub: .max),
+      visit
+    )
+  }
+
+  /// Visits the stored revisions from `first` up to `last`, which may lie within a main revision.
+  func scan(
+    from first: ChangeRevision,
+    through last: ChangeRevision,
+    _ visit: RevisionVisitor
+  ) throws(StoreError) {
     do throws(StorageError) {
-      try values.scan(
-        from: ChangeRevision(main: first, sub: 0),
-        through: ChangeRevision(main: last, sub: .max),
-        visit
-      )
+      try values.scan(from: first, through: last, visit)
     } catch {
       throw error.isDamage ? .corrupt : .unreadable
     }

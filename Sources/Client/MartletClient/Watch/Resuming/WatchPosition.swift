@@ -37,10 +37,16 @@ struct WatchPosition {
       let revision = response.header?.revision ?? 0
       return advance(upTo: revision) ? ([], revision) : nil
     }
-    var events = held.isEmpty ? response.events : held + response.events
-    held = []
+    var events: [Mvccpb.Event] = response.events
     // Only a faulty server repeats events that were delivered before a reconnection.
     if events.contains(where: isDelivered) { events.removeAll(where: isDelivered) }
+    if !held.isEmpty {
+      let isSameRevision: Bool = events.last?.kv?.modRevision == held.last?.kv?.modRevision
+      // A revision may have thousands of fragments, so the held events are not copied.
+      held.append(contentsOf: events)
+      if response.fragment, isSameRevision { return nil }
+      events = exchange(&held, with: [])
+    }
     if response.fragment, let last = events.last?.kv?.modRevision {
       let cut = events.firstIndex { $0.kv?.modRevision == last } ?? events.endIndex
       held = Array(events[cut...])
