@@ -12,7 +12,7 @@ package struct LoadedBase: Sendable {
   package let isEncrypted: Bool
 
   /// Verifies `base` and builds its store in `file`, which must be empty. The caller syncs and closes the file.
-  /// `progress` gets the stored bytes read so far, and may throw to cancel.
+  /// `progress` gets the stored bytes read so far, and may throw to cancel. See `SnapshotBuilder` for `hasMemory`.
   ///
   /// Throws `BackupError`, `ObjectStoreError`, or `StorageError` if the file cannot be written.
   package init(
@@ -20,6 +20,7 @@ package struct LoadedBase: Sendable {
     from store: any ObjectStore,
     keys: [SecretKey],
     into file: any ReplayStorage,
+    hasMemory: @escaping () -> Bool = { true },
     progress: (_ storedBytes: Int) throws -> Void = { _ in }
   ) throws {
     let prefetcher = ObjectPrefetcher([base], from: store, keys: keys)
@@ -37,7 +38,8 @@ package struct LoadedBase: Sendable {
       at: file.path,
       announced: LogMark(index: end.index, term: end.term, confState: ConfState()),
       isMembershipAnnounced: false,
-      clusterID: description.clusterID
+      clusterID: description.clusterID,
+      hasMemory: hasMemory
     )
     do {
       var parser = RecordParser()

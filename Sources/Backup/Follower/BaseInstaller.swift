@@ -39,7 +39,13 @@ struct BaseInstaller: Sendable {
 
   private func load(_ base: BackupObject, into file: any ReplayStorage) throws -> LoadedBase {
     var (lastBytes, nextReport) = (0, MonotonicTime.now)
-    return try LoadedBase(base, from: source.store, keys: source.keys(), into: file) { bytes in
+    return try LoadedBase(
+      base,
+      from: source.store,
+      keys: source.keys(),
+      into: file,
+      hasMemory: { feed.member.allowsSecondIndex }
+    ) { bytes in
       try feed.status.checkActive()
       if bytes > lastBytes { feed.status.noteActivity() }
       lastBytes = bytes

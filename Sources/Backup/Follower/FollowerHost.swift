@@ -23,6 +23,9 @@ package protocol FollowerHost: Sendable {
     install: (ReceivedSnapshot) throws -> Void
   ) throws
 
+  /// Whether the key index of a base snapshot may grow further beside the member's own.
+  var allowsSecondIndex: Bool { get }
+
   /// Whether an encrypted base snapshot was ever installed. This survives a restart.
   var requiresEncryption: Bool { get }
   func requireEncryption() throws

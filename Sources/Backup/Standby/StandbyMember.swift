@@ -72,6 +72,8 @@ struct StandbyMember: FollowerHost {
     return loaded
   }
 
+  var allowsSecondIndex: Bool { FreeMemory.allowsSecondIndex }
+
   var requiresEncryption: Bool { record.current.requiresEncryption }
 
   func requireEncryption() throws { try record.update { $0.requiresEncryption = true } }

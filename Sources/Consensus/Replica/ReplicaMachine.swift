@@ -96,7 +96,12 @@ package final class ReplicaMachine {
     committed = ApplyQueue(after: mark)
     logWrites = LogWrites(electionTimeoutTicks: configuration.raft.electionTimeoutTicks)
     context = ApplyContext(loopCount: configuration.loopCount)
-    slowEntries = SlowEntries(store: store, leases: tables.leases, context: context)
+    slowEntries = SlowEntries(
+      store: store,
+      leases: tables.leases,
+      context: context,
+      epoch: configuration.epoch
+    )
     flushes = FlushSchedule(stored: tables, at: restored.applied)
     retention = LogRetention(stored: restored.applied, configuration)
     raft = try RaftNode(configuration: configuration.raft, restored: restored, seed: seed)

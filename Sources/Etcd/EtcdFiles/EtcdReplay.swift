@@ -179,13 +179,13 @@ final class EtcdReplay {
     switch operation {
     case .put:
       let put = try Etcdserverpb.PutRequest.View(decoding: request, in: arena)
-      _ = try? store.put(put, header: header, reply: &response, pairBytesMax: 0)
+      _ = try? store.put(put, header: header, reply: &response, pairBytesMax: nil)
     case .deleteRange:
       let delete = try Etcdserverpb.DeleteRangeRequest.View(decoding: request, in: arena)
-      _ = try? store.deleteRange(delete, header: header, reply: &response, pairBytesMax: 0)
+      _ = try? store.deleteRange(delete, header: header, reply: &response, pairBytesMax: nil)
     case .txn:
       let txn = try Etcdserverpb.TxnRequest.View(decoding: request, in: arena)
-      _ = try? store.txn(txn, header: header, reply: &response, pairBytesMax: 0)
+      _ = try? store.txn(txn, header: header, reply: &response, pairBytesMax: nil)
     case .compaction:
       let revision = try Etcdserverpb.CompactionRequest(decoding: request).revision
       try? store.compact(Revision(revision))

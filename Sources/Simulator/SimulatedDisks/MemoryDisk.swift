@@ -1,4 +1,4 @@
-import MartletBase
+package import MartletBase
 package import MartletStorage
 import Synchronization
 
@@ -18,6 +18,7 @@ package final class MemoryDisk: Sendable {
 
     var records: [Record] = []
     var metadata: [String: [UInt8]] = [:]
+    package internal(set) var unfinishedFlush: ChangeRevision?
     var byteCount = 0
     /// Only the simulator has one, and it uses a single thread.
     nonisolated(unsafe) var coder: RevisionCoder?

@@ -32,6 +32,8 @@ package final class MemoryStorage: RevisionStorage {
     self.path = path
     self.tamper = tamper
     disk.change(path) { _ in }
+    // Only a `tamper` can make it fail, as a crash would.
+    try? discardUnfinishedFlush(countMax: 3)
   }
 
   /// While set, every commit and every install throws it and changes nothing.
@@ -91,6 +93,11 @@ package final class MemoryStorage: RevisionStorage {
       }
       content.remove(batch.deletions)
       for (key, value) in batch.metadata { content.metadata[key] = value }
+      switch batch.mark {
+      case .set(let first): content.unfinishedFlush = first
+      case .remove: content.unfinishedFlush = nil
+      case nil: break
+      }
     }
     if let failure { throw failure }
   }
@@ -112,6 +119,8 @@ package final class MemoryStorage: RevisionStorage {
     for (key, value) in chosen { value.withUnsafeBytes { visit(key, $0) } }
   }
 
+  package func unfinishedFlush() -> ChangeRevision? { disk.content(at: path)?.unfinishedFlush }
+
   package func scan(
     from first: ChangeRevision,
     through last: ChangeRevision,
@@ -120,10 +129,11 @@ package final class MemoryStorage: RevisionStorage {
     let reader = makeReader()
     try reader.begin()
     defer { reader.end() }
+    let last = min(last, unfinishedFlush()?.predecessor ?? .last)
     _ = try reader.scan(from: first, through: last, visit)
   }
 
-  package var startsFromIndex: Bool { intactIndexEntries != nil }
+  package var startsFromIndex: Bool { intactIndexEntries != nil && unfinishedFlush() == nil }
 
   package func scanIndex(_ visit: IndexVisitor) throws(StorageError) {
     guard let content = disk.content(at: path) else { return }

@@ -63,6 +63,8 @@ extension Simulation {
     case slowClusters
     case stalledLogs
     case failedFlushes
+    /// Starts that found some of the pieces of a flush.
+    case interruptedFlushes
     case overloadRejections
     case diskFullRejections
     case coldLoads

@@ -16,6 +16,7 @@ extension StoreError: CustomStringConvertible {
     case .noSpace: "the quota is exceeded"
     case .limitExceeded: "the limit of a prefix is exceeded"
     case .unreadable: "the store cannot be read at the moment"
+    case .overloaded: "too many large ranges are being sorted"
     case .corrupt: "the store is corrupt"
     }
   }

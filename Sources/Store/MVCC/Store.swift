@@ -26,6 +26,8 @@ package final class Store: @unchecked Sendable {
   package var originRecordBytes = 3700
   let lock = ReadWriteLock()
   let pins = PinTable()
+  /// Tests replace it before the first read.
+  package var gatherBudget = GatherBudget()
   package let rangeCompactions = RangeCompactions()
 
   /// The newest revision. Written by the apply thread under the lock.
@@ -36,6 +38,8 @@ package final class Store: @unchecked Sendable {
   var compactedChanges: CompactedChanges?
   /// Where the flush worker is with a compaction. Used by the flush thread only.
   var compaction = CompactionProgress()
+  /// Tests and the simulator lower them before the first compaction.
+  package var compactionLimits = CompactionLimits()
 
   // Apply thread.
   let applyReader: StoreReader
@@ -54,8 +58,9 @@ package final class Store: @unchecked Sendable {
   var eventsAfter: Int64 = 0
   /// Whether watchers have yet to learn that events up to `eventsAfter` were not noted.
   var hasEventGap = false
-  /// The memtable bytes of the largest range deletion in the active memtable, and in the one sealed last.
-  var deletionBytes = (active: 0, sealed: 0)
+  /// A deletion whose tombstones would take more of the memtable borrows their keys from the index. The simulator lowers it.
+  package var copiedTombstoneBytesMax: Int = Store.copiedTombstoneBytesMax
+  var tombstoneScratch = ByteWriter(capacity: 64)
 
   /// The compaction whose revisions have all been removed; written by the flush thread.
   let compactionFinished: Atomic<Int64>

@@ -6,7 +6,7 @@ extension StoreContent {
   /// Makes the content of revisions that come one after the other. One thread at a time may use it.
   package final class Builder: @unchecked Sendable {
     // Safe to share: while `inserting` is set, only the worker uses `index`, `space`, `leases` and `newest`.
-    private let index = KeyIndex()
+    private var index = KeyIndex()
     private let space = SpaceLedger()
     private let origins: OriginTable
     private let state: StoredState
@@ -19,6 +19,8 @@ extension StoreContent {
     private var batch = ChangeBatch()
     /// The previous batch, which the worker puts into the index meanwhile.
     private var inserting: ChangeBatch?
+    /// False after `discard`.
+    package private(set) var hasIndex: Bool = true
     /// A store that fits into one batch needs none.
     private lazy var worker: Worker = Worker()
     /// A larger batch is inserted faster. Two are in memory at a time.
@@ -66,6 +68,7 @@ extension StoreContent {
         let sub = UInt32(exactly: entry.revision.sub),
         let pairBytes = Int32(exactly: entry.pairBytes)
       else { throw .corrupt(path: "", reason: "a stored key-value pair is invalid") }
+      guard hasIndex else { return }
       let change = ChangeBatch.Change(
         change: KeyChange(main: entry.revision.main, sub: sub, isTombstone: entry.isTombstone),
         createMain: pair.createRevision,
@@ -123,12 +126,16 @@ extension StoreContent {
       batch.removeAll()
     }
 
-    /// Takes the keys that were added off their leases again. The builder must not be used any more.
-    func detachKeys() {
+    /// Frees what was added, and takes its keys off their leases again. From now on, `add` only checks, and `finish` must not be
+    /// called.
+    package func discard() {
       waitForWorker()
       _ = index.forEachRecord(from: [], countMax: .max) {
         if $0.hasLease { leases?.detach($0.key) }
       }
+      hasIndex = false
+      index = KeyIndex()
+      batch = ChangeBatch()
     }
 
     /// Notes that all changes up to revision `newest` have been added, and that the next one belongs to `next`.

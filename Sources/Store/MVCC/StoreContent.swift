@@ -67,7 +67,7 @@ package final class StoreContent: Sendable {
       return builder
     } catch {
       guard error.isDamage else { throw error }
-      builder.detachKeys()
+      builder.discard()
       return nil
     }
   }

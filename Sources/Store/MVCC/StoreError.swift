@@ -26,6 +26,8 @@ package enum StoreError: Error, Equatable, Sendable {
   case limitExceeded
   /// The store cannot be read now, for a reason that may pass.
   case unreadable
+  /// Other ranges hold the memory that this one needs for sorting.
+  case overloaded
   /// The stored data cannot be read back intact.
   case corrupt
 }

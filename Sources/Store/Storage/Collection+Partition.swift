@@ -1,7 +1,7 @@
 extension RandomAccessCollection where Index == Int {
   /// The first index whose element satisfies `isPast`, or `endIndex`. All later elements must satisfy it too.
-  @inline(__always)
-  func partitionPoint(where isPast: (Element) -> Bool) -> Int {
+  @inlinable @inline(__always)
+  package func partitionPoint(where isPast: (Element) -> Bool) -> Int {
     var (low, high) = (startIndex, endIndex)
     while low < high {
       let middle = (low + high) / 2

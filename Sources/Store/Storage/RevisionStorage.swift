@@ -51,7 +51,10 @@ package protocol RevisionStorage: AnyObject, Sendable {
   /// Visits the committed metadata keys that begin with `prefix`, in ascending order of their bytes.
   func forEachMetadata(prefix: String, _ visit: MetadataVisitor) throws(StorageError)
 
-  /// Visits the committed revisions from `first` to `last`, both included, in ascending order.
+  /// The first revision of a flush of which only some pieces are committed; nil if there is none. See `FlushMark`.
+  func unfinishedFlush() throws(StorageError) -> ChangeRevision?
+
+  /// Visits the committed revisions from `first` to `last`, both included, in ascending order. It omits an unfinished flush.
   func scan(
     from first: ChangeRevision,
     through last: ChangeRevision,
@@ -255,11 +258,13 @@ package struct RevisionBatch {
   package var metadata: MetadataChanges
   /// Revisions to remove. Those that are not stored are ignored.
   package var deletions: ArraySlice<ChangeRevision>
-  /// The memtable with the revisions to add, or nil.
-  let table: Memtable?
-  /// Revisions of `table` that are not written, in ascending order.
+  /// Nil leaves the mark as it is.
+  package var mark: FlushMark?
+  /// The revisions to add, or nil.
+  let revisions: Memtable.Slice?
+  /// Those that are not written, in ascending order.
   let skipped: [ChangeRevision]
-  /// Revisions of `table` that are compressed already.
+  /// Those that are compressed already.
   var compressed: CompressedValues?
 
   /// Longest key of metadata, in bytes.
@@ -269,13 +274,13 @@ package struct RevisionBatch {
     metadata: MetadataChanges = [],
     deletions: ArraySlice<ChangeRevision> = []
   ) {
-    self.init(metadata: metadata, deletions: deletions, table: nil, skipped: [])
+    self.init(metadata: metadata, deletions: deletions, revisions: nil, skipped: [])
   }
 
   init(
     metadata: MetadataChanges,
     deletions: ArraySlice<ChangeRevision>,
-    table: Memtable?,
+    revisions: Memtable.Slice?,
     skipped: [ChangeRevision]
   ) {
     for (key, _) in metadata {
@@ -287,21 +292,24 @@ package struct RevisionBatch {
     }
     self.metadata = metadata
     self.deletions = deletions
-    self.table = table
+    self.revisions = revisions
     self.skipped = skipped
   }
 
-  /// Calls `body` with every revision to add, ascending.
+  /// Calls `body` with every revision to add, ascending. The value is valid during the call.
   package func forEachRevision<Failure: Error>(
     _ body: (ChangeRevision, RevisionValue) throws(Failure) -> Void
   ) throws(Failure) {
-    guard let table else { return }
-    var nextSkipped = 0
-    for index in 0..<table.count {
-      let entry = table.entry(at: index)
-      while nextSkipped < skipped.count, skipped[nextSkipped] < entry.revision { nextSkipped += 1 }
-      if nextSkipped < skipped.count, skipped[nextSkipped] == entry.revision { continue }
-      try body(entry.revision, entry.value)
+    guard let revisions else { return }
+    let first: ChangeRevision = revisions.first
+    var nextSkipped: Int = skipped.partitionPoint { $0 >= first }
+    try revisions.table.forEach(from: revisions.start, to: revisions.end) {
+      revision,
+      value throws(Failure) in
+      while nextSkipped < skipped.count, skipped[nextSkipped] < revision { nextSkipped += 1 }
+      if nextSkipped < skipped.count, skipped[nextSkipped] == revision { return true }
+      try body(revision, value)
+      return true
     }
   }
 }

@@ -57,8 +57,9 @@ package final class StorageReader {
     slot.epoch.store(ReaderSlot.idle, ordering: .sequentiallyConsistent)
   }
 
-  /// The value of a revision that the index named since `begin`; nil only for one that it did not name. The
-  /// bytes are valid until the next read, or `end`. Without `mayWait`, it throws `notResident` instead of waiting for the disk.
+  /// The value of a revision that the index named since `begin`; nil only for one that it did not name, or for a tombstone, which
+  /// only a scan is sure to find. The bytes are valid until the next read, or `end`.
+  /// Without `mayWait`, it throws `notResident` instead of waiting for the disk.
   package func value(
     of revision: ChangeRevision,
     mayWait: Bool = true

@@ -42,7 +42,7 @@ struct ColdWriteTests {
     ].map(request)
     #expect(requests.allSatisfy(readsFromDisk))
     var pending = requests.makeIterator()
-    cold.harness.store.loadPairs(pairBytesMax: .max) { pending.next() }
+    cold.harness.store.loadPairs { pending.next().map { ($0, .max) } }
     #expect(!requests.contains(where: readsFromDisk))
     #expect(readsFromDisk(try request(Pb.TxnRequest(success: [Self.get(250)]))))
   }

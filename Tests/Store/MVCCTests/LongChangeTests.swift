@@ -114,7 +114,7 @@ struct LongChangeTests {
     try withView(request) { view in
       if isInPieces {
         let draft = try RangeDraft(view, header: header, store: store)
-        let pieces = try #require(try draft.measure(view, keysMax: .max, reader: reader))
+        let pieces = try #require(try draft.measure(keysMax: .max, reader: reader))
         while try pieces.next(bytesMax: 1 << 20, reader: reader, into: &reply) {}
       } else {
         try store.range(view, header: header, reader: reader, into: &reply)

@@ -151,6 +151,7 @@ enum Outcome<Answer: Equatable>: Equatable {
       let note: Testing.Comment = "seed \(seed) round \(round)"
       generator.current = naive.current
       harness.pairBytesMax = [0, 30, 200, .max][generator.random.below(4)]
+      harness.store.copiedTombstoneBytesMax = [0, 80, .max][round % 3]
       switch generator.random.below(20) {
       case 0..<7:
         let request = generator.put()

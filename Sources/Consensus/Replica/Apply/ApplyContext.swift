@@ -41,13 +41,22 @@ final class ApplyContext {
     return try? View(decoding: request.request, in: arena)
   }
 
+  /// The limit of the pairs in the response to a change; nil if no call of this member waits for it.
+  func pairBytesMax(for request: InternalRequest) -> Int? {
+    isAwaited(request.handle) ? ReplicaConfiguration.replyPairBytesMax : nil
+  }
+
+  private func isAwaited(_ handle: RequestHandle) -> Bool {
+    handle != .none && handle.loop < replies.count
+  }
+
   /// Adds a response to the queue of the event loop whose call waits for it. If no call waits, `encode` still runs for
   /// its effects, and the response is discarded. `encode` returns the part that still has to be read from the store, if any.
   func reply(
     to handle: RequestHandle,
     _ encode: (inout ByteWriter) throws(RequestError) -> ResponsePieces?
   ) {
-    if handle != .none, handle.loop < replies.count {
+    if isAwaited(handle) {
       hasFailed = !replies[handle.loop].reply(to: handle.call, encode)
     } else {
       hasFailed = !scratch.discard(encode)

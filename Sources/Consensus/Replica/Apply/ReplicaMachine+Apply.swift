@@ -68,7 +68,7 @@ extension ReplicaMachine {
           view,
           header: header,
           reply: &reply,
-          pairBytesMax: ReplicaConfiguration.replyPairBytesMax
+          pairBytesMax: context.pairBytesMax(for: request)
         )
       }
     case .deleteRange:
@@ -78,7 +78,7 @@ extension ReplicaMachine {
           view,
           header: header,
           reply: &reply,
-          pairBytesMax: ReplicaConfiguration.replyPairBytesMax
+          pairBytesMax: context.pairBytesMax(for: request)
         )
       }
     case .txn:
@@ -87,7 +87,7 @@ extension ReplicaMachine {
           view,
           header: header,
           reply: &reply,
-          pairBytesMax: ReplicaConfiguration.replyPairBytesMax
+          pairBytesMax: context.pairBytesMax(for: request)
         )
       }
     case .compaction:

@@ -12,8 +12,11 @@ struct SlowEntries {
   private let store: Store
   private let leases: LeaseRegistry
   private let context: ApplyContext
+  /// That of the replica, by which it knows the requests that it responds to.
+  private let epoch: UInt64
 
-  init(store: Store, leases: LeaseRegistry, context: ApplyContext) {
+  init(store: Store, leases: LeaseRegistry, context: ApplyContext, epoch: UInt64) {
+    self.epoch = epoch
     self.store = store
     self.leases = leases
     self.context = context
@@ -60,8 +63,8 @@ struct SlowEntries {
   func readsFromDisk(_ entry: Entry) -> Bool {
     guard store.usesPageCache, case .normal(let bytes) = entry.payload else { return false }
     return bytes.withUnsafeBytes { bytes in
-      guard let request = writeRequest(in: bytes) else { return false }
-      return store.readsFromDisk(request, pairBytesMax: ReplicaConfiguration.replyPairBytesMax)
+      guard let write = pendingWrite(in: bytes) else { return false }
+      return store.readsFromDisk(write.request, pairBytesMax: write.pairBytesMax)
     }
   }
 
@@ -71,19 +74,25 @@ struct SlowEntries {
     store.endBatch()
     defer { store.beginBatch() }
     var entries = committed.prefix(ReplicaConfiguration.applyBatchMax).makeIterator()
-    store.loadPairs(pairBytesMax: ReplicaConfiguration.replyPairBytesMax) {
+    store.loadPairs {
       while let entry = entries.next() {
         guard case .normal(let bytes) = entry.payload else { continue }
         // `committed` keeps the bytes in place.
-        if let request = bytes.withUnsafeBytes(writeRequest) { return request }
+        if let write = bytes.withUnsafeBytes(pendingWrite) { return write }
       }
       return nil
     }
   }
 
   /// The result is valid until the next request is decoded.
-  private func writeRequest(in bytes: UnsafeRawBufferPointer) -> WriteRequest? {
-    let request = InternalRequest(bytes, epoch: 0)
+  private func pendingWrite(
+    in bytes: UnsafeRawBufferPointer
+  ) -> (request: WriteRequest, pairBytesMax: Int?)? {
+    let request = InternalRequest(bytes, epoch: epoch)
+    return writeRequest(of: request).map { ($0, context.pairBytesMax(for: request)) }
+  }
+
+  private func writeRequest(of request: InternalRequest) -> WriteRequest? {
     switch request.operation {
     case .put where Self.hasOptions(put: request.request):
       return context.decode(request).map(WriteRequest.put)

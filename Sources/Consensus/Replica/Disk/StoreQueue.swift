@@ -11,7 +11,7 @@ package import MartletStorage
 /// Failed work is kept and retried. Until a flush has succeeded, its content is still in memory and in the log.
 package struct StoreQueue {
   package enum Step: Sendable {
-    /// Writes the oldest memtable to the disk.
+    /// Writes the oldest memtable to the disk, or its next piece.
     case commit
     /// Drops the memtable that was written.
     case finish
@@ -34,6 +34,8 @@ package struct StoreQueue {
 
   /// How many keys one step of a compaction looks at.
   package var compactionStepKeys = 1000
+  /// See `FlushJob.commitPiece`.
+  package var pieceBytesMax: Int = FlushJob.pieceBytesMax
 
   private let store: Store
   private let storage: any RevisionStorage
@@ -145,12 +147,11 @@ package struct StoreQueue {
   private mutating func commit(_ flush: ReplicaOutput.Flush) -> Report? {
     mustReserve = mustReserve || lacksRoom
     do throws(StorageError) {
-      try flush.job.run()
-      isCommitted = true
+      isCommitted = try flush.job.commitPiece(bytesMax: pieceBytesMax)
       failed = nil
       return nil
     } catch {
-      if releaseReserve(after: error, for: .commit, bytes: flush.job.bytes) {
+      if releaseReserve(after: error, for: .commit, bytes: flush.job.transactionBytes) {
         return noteSpareBytes()
       }
       failed = .commit

@@ -96,6 +96,7 @@ extension RequestError {
     case .limitExceeded: self = .limitExceeded
     // Clients retry after a timeout, also with other members.
     case .unreadable: self = .timeout
+    case .overloaded: self = .tooManyRequests
     // The member stops for a repair, so clients must turn to another one.
     case .corrupt: self = .serverStopped
     }

@@ -10,7 +10,8 @@ package final class ReceivedSnapshot: Sendable {
   package let path: String
   /// How far the log is applied in it, and the membership there.
   package let mark: LogMark
-  let content: StoreContent
+  /// Nil if there was no memory for it beside the member's own.
+  let content: StoreContent?
   let tables: ReplicatedTables
 
   /// Why a snapshot is not taken.
@@ -40,7 +41,7 @@ package final class ReceivedSnapshot: Sendable {
     }
   }
 
-  init(at path: String, mark: LogMark, content: StoreContent, tables: ReplicatedTables) {
+  init(at path: String, mark: LogMark, content: StoreContent?, tables: ReplicatedTables) {
     self.path = path
     self.mark = mark
     self.content = content

@@ -8,7 +8,8 @@ package import MartletStorage
 
 /// Builds a store from the records of a snapshot that a leader sends, together with what this member
 /// keeps of them in memory. Both grow with each record, so little is left to do after the last one
-/// before the store can be installed. To be used by one thread at a time.
+/// before the store can be installed. If the memory runs short, it only writes the store, and leaves the key index to the
+/// installation, which frees the old one first. To be used by one thread at a time.
 package final class SnapshotBuilder {
   package typealias Failure = ReceivedSnapshot.ValidationError
 
@@ -17,6 +18,11 @@ package final class SnapshotBuilder {
   private let announced: LogMark
   private let isMembershipAnnounced: Bool
   private let clusterID: ClusterID
+  private let hasMemory: () -> Bool
+  /// By how much the index may have grown since the last call of `hasMemory`.
+  private var uncheckedBytes: Int = 0
+  /// `hasMemory` is asked whenever that reaches this size. The simulator lowers it.
+  package var uncheckedBytesMax: Int = 1 << 20
   private let storage: TieredStorage
   private let leases = LeaseRegistry()
   private let compressed = CompressedValues()
@@ -32,19 +38,22 @@ package final class SnapshotBuilder {
   }
 
   /// Records are written once so many bytes have been gathered.
-  private static let batchBytesMax = 4 << 20
+  private static let batchBytesMax: Int = FlushJob.pieceBytesMax
   /// Less than at a start, where larger batches save time: here the member's own key index is in memory too.
   private static let indexBatchBytesMax: Int = 16 << 20
 
   /// The records go into `base`, which is empty and open on the file at `path`. They must describe a
   /// store of the cluster `clusterID` as of the entry that `announced` names. A backup announces no membership.
+  /// `hasMemory` tells whether the key index may grow further.
   package init(
     into base: any RevisionStorage,
     at path: String,
     announced: LogMark,
     isMembershipAnnounced: Bool = true,
-    clusterID: ClusterID
+    clusterID: ClusterID,
+    hasMemory: @escaping () -> Bool = { true }
   ) {
+    self.hasMemory = hasMemory
     self.base = base
     self.path = path
     self.announced = announced
@@ -66,12 +75,21 @@ package final class SnapshotBuilder {
         metadataBytes += key.utf8.count + value.count
         if metadataBytes >= Self.batchBytesMax { try writeMetadata() }
       case .revision(let revision, let value, let frame):
-        try readHead().content.add(revision, isTombstone: value.tombstone, value.bytes)
+        let content: StoreContent.Builder = try readHead().content
+        try content.add(revision, isTombstone: value.tombstone, value.bytes)
+        if content.hasIndex { checkMemory(for: content, after: value) }
         storage.append(revision, tombstone: value.tombstone, bytes: value.bytes)
         if let frame { compressed.append(frame, of: revision) }
         if storage.activeBytes >= Self.batchBytesMax { try writeRevisions() }
       }
     }
+  }
+
+  private func checkMemory(for content: StoreContent.Builder, after value: RevisionValue) {
+    uncheckedBytes += Store.indexBytesPerKey + (StoredPair.key(of: value.bytes)?.count ?? 0)
+    guard uncheckedBytes >= uncheckedBytesMax else { return }
+    uncheckedBytes = 0
+    if !hasMemory() { content.discard() }
   }
 
   /// To be called after the last record. Notes in the store that it is going to be installed. The
@@ -84,7 +102,7 @@ package final class SnapshotBuilder {
         let record: [UInt8] = head.mark.installRecord.encoded()
         try base.commit(RevisionBatch(metadata: [(StoredMetadata.installKey, record)]))
       }
-      let content = head.content.finish()
+      let content: StoreContent? = head.content.hasIndex ? head.content.finish() : nil
       return ReceivedSnapshot(at: path, mark: head.mark, content: content, tables: head.tables)
     }
   }

@@ -283,7 +283,8 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
       into: file,
       at: path,
       announced: metadata,
-      clusterID: intake.clusterID
+      clusterID: intake.clusterID,
+      hasMemory: { FreeMemory.allowsSecondIndex }
     )
     self.file = file
     self.builder = builder

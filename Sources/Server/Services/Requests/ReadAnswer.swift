@@ -138,7 +138,7 @@ final class ReadAnswer: ResponseSource, @unchecked Sendable {
     defer { withExtendedLifetime(arena) {} }
     let view: Etcdserverpb.RangeRequest.View = ReadRequest.decode(bytes, in: arena)
     do throws(StoreError) {
-      if let pieces = try draft.measure(view, keysMax: Self.measuredKeysMax, reader: reader) {
+      if let pieces = try draft.measure(keysMax: Self.measuredKeysMax, reader: reader) {
         stage = .made(pieces)
       }
     } catch {

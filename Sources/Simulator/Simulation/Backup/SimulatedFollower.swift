@@ -69,6 +69,8 @@ final class SimulatedFollower: FollowerHost, @unchecked Sendable {
     }
   }
 
+  var allowsSecondIndex: Bool { true }
+
   var requiresEncryption: Bool { backup.standbyRecord?.requiresEncryption == true }
 
   func requireEncryption() { backup.standbyRecord?.requiresEncryption = true }

@@ -93,7 +93,13 @@ extension SimulatedMember {
       member.simulation.check(member.storeQueue.findFault(), at: member.node)
       if isCompacting { member.simulation.check(member.store.findFault(), at: member.node) }
       member.workOnStore()
+      member.crashBetweenPiecesSometimes()
     }
+  }
+
+  private func crashBetweenPiecesSometimes() {
+    guard simulation.isFaulty, storage.unfinishedFlush() != nil else { return }
+    if simulation.random.oneIn(100) { simulation.crashLater(node) }
   }
 
   /// Whether nothing waits for a disk, a compaction or a snapshot.

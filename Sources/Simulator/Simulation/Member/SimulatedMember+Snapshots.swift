@@ -172,8 +172,10 @@ extension SimulatedMember {
         into: MemoryStorage(disk: node.disk, path: path),
         at: path,
         announced: metadata,
-        clusterID: simulation.founding.clusterID
+        clusterID: simulation.founding.clusterID,
+        hasMemory: { false }
       )
+      builder.uncheckedBytesMax = thresholds.secondIndexBytesMax
       copy = try builder.copy(of: MemoryStorage(disk: wire, path: path))
     } catch {
       guard simulation.hasBug || simulation.scenario == .snapshotStale else {

@@ -100,6 +100,7 @@ final class SimulatedMember {
     let storePath: String = node.openStore(orCreate: simulation.thresholds.nextStore())
     if let first = plan.firstMetadata { simulation.originPlan?.prepare(node, origin: first) }
     thresholds = simulation.thresholds.nextMember()
+    if node.storeContent?.unfinishedFlush != nil { simulation.count(.interruptedFlushes) }
     storage = MemoryStorage(
       disk: node.disk,
       path: storePath,
@@ -118,6 +119,9 @@ final class SimulatedMember {
     store = recovered.store
     store.originRecordBytes = OriginPlan.recordBytes
     store.stepsPerPause = thresholds.stepsPerPause
+    store.copiedTombstoneBytesMax = thresholds.copiedTombstoneBytesMax
+    store.compactionLimits.droppedMax = thresholds.waitingDeletionsMax / 4
+    store.compactionLimits.waitingMax = thresholds.waitingDeletionsMax
     reader = store.makeReader()
     queue = LogQueue(recovered.log)
     storeQueue = StoreQueue(
@@ -126,6 +130,7 @@ final class SimulatedMember {
       quotaBytes: thresholds.quotaBytes,
       reservedBytes: 0
     )
+    storeQueue.pieceBytesMax = thresholds.pieceBytesMax
     machine = try recovered.makeMachine(
       Self.configuration(simulation, node, epoch: epoch),
       seed: seed

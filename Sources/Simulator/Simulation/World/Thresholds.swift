@@ -21,6 +21,12 @@ struct Thresholds {
     let inlineOneIn: Int?
     /// The stored index is damaged after this many entries; nil if the store has none.
     let intactIndexEntries: Int?
+    let copiedTombstoneBytesMax: Int
+    let pieceBytesMax: Int
+    /// How many compacted revisions may wait for their deletion.
+    let waitingDeletionsMax: Int
+    /// The memory for the key index of a snapshot beside the member's own.
+    let secondIndexBytesMax: Int
   }
 
   private var random: SeededGenerator?
@@ -45,7 +51,11 @@ struct Thresholds {
       quotaBytes: choose(16 << 10, 2 << 10, 1 << 20),
       coldOneIn: choose(nil, 1, 4),
       inlineOneIn: choose(nil, 1, 3),
-      intactIndexEntries: choose(nil, Int.max, 3, 20)
+      intactIndexEntries: choose(nil, Int.max, 3, 20),
+      copiedTombstoneBytesMax: choose(Store.copiedTombstoneBytesMax, 0, 0, 100),
+      pieceBytesMax: choose(FlushJob.pieceBytesMax, 1, 1, 70),
+      waitingDeletionsMax: choose(Int.max, 8, 30),
+      secondIndexBytesMax: choose(Int.max, 0, 2000)
     )
   }
 

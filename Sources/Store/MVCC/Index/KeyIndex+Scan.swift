@@ -4,17 +4,20 @@ extension KeyIndex {
   /// that holds its value there, in order, until `body` answers false.
   ///
   /// `start` replaces the span's own start when a walk goes on after a pause: keys greater than it
-  /// come next.
+  /// come next. The first `laterCount` changes of the next revision count too.
   @inline(__always)
   func scan(
     _ span: KeySpan,
     at revision: Int64,
+    plus laterCount: UInt32 = 0,
     after start: UnsafeRawBufferPointer? = nil,
     _ body: (KeyRecord, KeyChange) -> Bool
   ) {
     if span.shape == .single {
       guard start == nil, let record = find(span.key) else { return }
-      if let change = record.change(at: revision), !change.isTombstone { _ = body(record, change) }
+      if let change = record.change(at: revision, plus: laterCount), !change.isTombstone {
+        _ = body(record, change)
+      }
       return
     }
     var (leaf, position, isEqual) = seek(start ?? span.key)
@@ -28,7 +31,7 @@ extension KeyIndex {
       while position < count {
         let record = leaf.record(position)
         if !isInside && span.isPast(record.key) { return }
-        if let change = record.change(at: revision), !change.isTombstone,
+        if let change = record.change(at: revision, plus: laterCount), !change.isTombstone,
           !body(record, change)
         {
           return

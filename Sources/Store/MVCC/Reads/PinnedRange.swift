@@ -13,6 +13,10 @@ final class PinnedRange {
   let limit: Int
   let keysOnly: Bool
   let countOnly: Bool
+  /// Nil if the pairs come in the order of their keys, without a filter.
+  private let selection: PairSelection?
+  /// The field of the response that the pairs are.
+  private let field: Int
   /// Pairs taken since the beginning.
   private(set) var taken = 0
   private var lastKey: [UInt8] = []
@@ -22,18 +26,12 @@ final class PinnedRange {
   private var measuredCount = 0
   /// The changes to be read in their order, of a range that is filtered or sorted; those before
   /// `taken` were.
-  private var picked: [PickedChange]?
+  private var picked: GatheredRange?
   private var pairPieces = PairPieces()
   /// The average length of a pair, as last seen.
   private var pairBytes = 1
 
   private static let chunkKeysMax = 256
-
-  /// The location from which a pair is read again.
-  private struct PickedChange {
-    var main: Int64
-    var sub: UInt32
-  }
 
   /// The store's revision when the range began: what the header names.
   var revision: Int64 { pinned.current }
@@ -69,11 +67,36 @@ final class PinnedRange {
     limit = request.limit > 0 ? Int(request.limit) : .max
     keysOnly = request.keysOnly
     countOnly = request.countOnly
+    selection = PairSelection(request)
+    field = 2
+  }
+
+  /// All pairs of a range, as the field `field` of a response.
+  init(
+    key: UnsafeRawBufferPointer,
+    rangeEnd: UnsafeRawBufferPointer,
+    field: Int,
+    _ pinned: PinnedRevision
+  ) {
+    self.pinned = pinned
+    self.key = [UInt8](key)
+    self.rangeEnd = [UInt8](rangeEnd)
+    self.field = field
+    limit = .max
+    keysOnly = false
+    countOnly = false
+    selection = nil
   }
 
   /// Releases the revision. Nothing can be read afterwards.
   func close() {
     pinned.close()
+    forgetOrder()
+  }
+
+  /// Frees the order of a range that is filtered or sorted; `appendPairs` finds it again. A txn can have too many ranges to keep all.
+  func forgetOrder() {
+    picked = nil
   }
 
   /// See `PinnedRevision.withContext`.
@@ -122,44 +145,38 @@ final class PinnedRange {
     var total: Int
     /// Whether the limit cuts pairs off.
     var hasMore: Bool
+
+    /// Appends the fields of a RangeResponse that follow the pairs.
+    func appendCount(into reply: inout ByteWriter) {
+      if hasMore { reply.append(field: 3, varint: UInt64(1)) }
+      reply.append(field: 4, varint: Int64(total))
+    }
   }
 
-  /// Finds out how long the range's pairs are. `request` must be the one of the beginning. The index
+  /// Finds out how long the range's pairs are. The index
   /// knows the lengths of the newest pairs; only others are looked up. A range in the order of its keys
   /// is measured in steps of about `keysMax` keys: nil means that there are more.
-  func measure(
-    _ request: Etcdserverpb.RangeRequest.View,
-    _ context: ReadContext,
-    keysMax: Int = .max
-  ) throws(StoreError) -> Extent? {
+  func measure(_ context: ReadContext, keysMax: Int = .max) throws(StoreError) -> Extent? {
     precondition(taken == 0)
-    if request.needsGathering { return try measureGathered(request, context) }
+    if let selection {
+      let range: GatheredRange = try gather(selection, context)
+      picked = range
+      let bytes: Int = try context.fieldBytes(of: range, keysOnly: keysOnly)
+      return Extent(bytes: bytes, total: range.total, hasMore: range.hasMore)
+    }
     guard let hasMore = try measureInOrder(context, keysMax: keysMax) else { return nil }
     let (bytes, count) = (measuredBytes, measuredCount)
     if count > 0 { pairBytes = bytes / count }
     return Extent(bytes: bytes, total: hasMore ? total(context) : count, hasMore: hasMore)
   }
 
-  private func measureGathered(
-    _ request: Etcdserverpb.RangeRequest.View,
+  private func gather(
+    _ selection: PairSelection,
     _ context: ReadContext
-  ) throws(StoreError) -> Extent {
-    defer { context.reader.forgetGathered() }
-    let span = KeySpan(key: request.key, rangeEnd: request.rangeEnd)
-    let total = try context.gather(request, span, at: wanted)
-    var bytes = 0
-    var picked: [PickedChange] = []
-    for pair in context.reader.gathered.prefix(limit) {
-      bytes += Self.fieldBytes(pair.sentBytes)
-      picked.append(PickedChange(main: pair.main, sub: pair.sub))
-    }
-    self.picked = picked
-    return Extent(bytes: bytes, total: total, hasMore: context.reader.gathered.count > limit)
-  }
-
-  /// The length of a pair as a field of a response.
-  private static func fieldBytes(_ length: Int) -> Int {
-    1 + ByteWriter.varintLength(UInt64(length)) + length
+  ) throws(StoreError) -> GatheredRange {
+    try withSpan { span in
+      Result { () throws(StoreError) in try context.gather(selection, span, at: wanted) }
+    }.get()
   }
 
   /// Returns whether pairs are left beyond the limit, or nil when there are more to be measured.
@@ -172,14 +189,16 @@ final class PinnedRange {
     while hasMore && measuredCount < limit {
       guard measuredCount < countMax else { return nil }
       hasMore = resolve(context, limit: limit - measuredCount, continuing: measuredCount > 0)
-      context.reader.prefetchChunk { $0.pairBytes == 0 || keysOnly }
+      if !context.isApply { context.reader.prefetchChunk { $0.pairBytes == 0 || keysOnly } }
       for position in 0..<context.reader.chunkCount {
         let key = context.reader.chunk[position]
+        let isRead: Bool = key.pairBytes == 0 || keysOnly
+        context.noteSteps(isRead && key.indexedPair.isEmpty ? Store.stepsPerRead : 1)
         let length =
-          key.pairBytes == 0 || keysOnly
+          isRead
           ? try context.sentBytes(context.reader.pair(of: key), keysOnly: keysOnly)
           : Int(key.pairBytes)
-        measuredBytes += Self.fieldBytes(length)
+        measuredBytes += ReadContext.fieldBytes(length)
       }
       measuredCount += context.reader.chunkCount
       lastKey = [UInt8](context.reader.lastKey.bytes)
@@ -194,13 +213,15 @@ final class PinnedRange {
     until end: Int,
     into reply: inout ByteWriter
   ) throws(StoreError) -> Bool {
-    guard let picked else {
+    guard let selection else {
       let rest = try forEachPair(context, bytesWanted: end - reply.count) {
         pair throws(StoreError) in
         try append(pair, context, until: end, into: &reply)
       }
       return rest != nil
     }
+    if self.picked == nil { self.picked = try gather(selection, context) }
+    let picked: [GatheredPair] = self.picked?.pairs ?? []
     while taken < picked.count {
       let (main, sub) = (picked[taken].main, picked[taken].sub)
       let pair = try context.reader.pair(main, sub)
@@ -225,7 +246,7 @@ final class PinnedRange {
       try context.append(pair, keysOnly: true, into: &reply)
       return true
     }
-    if pairPieces.isAtBeginning { reply.append(field: 2, lengthOfContent: pair.count) }
+    if pairPieces.isAtBeginning { reply.append(field: field, lengthOfContent: pair.count) }
     return pairPieces.append(pair, until: end, into: &reply)
   }
 
@@ -260,6 +281,11 @@ final class PinnedRange {
 }
 
 extension ReadContext {
+  /// The length of a pair as a field of a response.
+  static func fieldBytes(_ length: Int) -> Int {
+    1 + ByteWriter.varintLength(UInt64(length)) + length
+  }
+
   /// How many bytes of a pair are sent.
   func sentBytes(_ pair: UnsafeRawBufferPointer, keysOnly: Bool) throws(StoreError) -> Int {
     guard keysOnly else { return pair.count }

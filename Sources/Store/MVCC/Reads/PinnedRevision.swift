@@ -10,12 +10,22 @@ final class PinnedRevision {
   let current: Int64
   /// The revision read at.
   let wanted: Int64
+  /// See `ReadContext.laterChangeCount`.
+  private let laterChangeCount: UInt32
   private var pin: RevisionPin?
   /// The store's when what was read so far was read.
   private var generation: Int
 
   /// `pin` must hold `wanted`, which was there when the store had `generation`.
-  init(_ wanted: Int64, current: Int64, of store: Store, generation: Int, pin: RevisionPin) {
+  init(
+    _ wanted: Int64,
+    laterChangeCount: UInt32 = 0,
+    current: Int64,
+    of store: Store,
+    generation: Int,
+    pin: RevisionPin
+  ) {
+    self.laterChangeCount = laterChangeCount
     self.store = store
     self.current = current
     self.wanted = wanted
@@ -45,7 +55,14 @@ final class PinnedRevision {
     defer { reader.end() }
     let result = try store.validated(since: generation) { () throws(StoreError) in
       try body(
-        ReadContext(store: store, reader: reader, revision: current, compacted: 0, isApply: false)
+        ReadContext(
+          store: store,
+          reader: reader,
+          revision: current,
+          compacted: 0,
+          isApply: false,
+          laterChangeCount: laterChangeCount
+        )
       )
     }
     guard let result else { throw .compacted }

@@ -18,6 +18,8 @@ struct ReadContext {
   let isApply: Bool
   /// The slot in `Store.pins` that holds all history during the read, if there is one.
   var pin: Int?
+  /// How many changes of the revision after the wanted one `resolve` sees: those that preceded the read in its txn.
+  var laterChangeCount: UInt32 = 0
 
   @inline(__always)
   func withIndex<Result>(_ body: (KeyIndex) -> Result) -> Result {
@@ -52,7 +54,7 @@ struct ReadContext {
       var isFull = false
       var last: KeyRecord?
       let start: UnsafeRawBufferPointer? = continuing ? reader.lastKey.bytes : nil
-      index.scan(span, at: wanted, after: start) { record, change in
+      index.scan(span, at: wanted, plus: laterChangeCount, after: start) { record, change in
         if reader.chunkCount == limit {
           isFull = true
           return false

@@ -12,16 +12,14 @@ import Synchronization
 package final class ResponsePieces: @unchecked Sendable {
   private var parts: [ResponseParts.Part]
   private var position = 0
+  private var bytePieces = PairPieces()
   /// The length of the whole response in bytes.
   package let length: Int
 
+  private static let unsplitBytesMax: Int = 1024
+
   init(_ response: ResponseParts) {
     parts = response.parts
-    length = response.length
-  }
-
-  init(_ response: ChangeResponse) {
-    parts = [.change(response)]
     length = response.length
   }
 
@@ -31,7 +29,6 @@ package final class ResponsePieces: @unchecked Sendable {
       switch part {
       case .bytes: false
       case .pairs(let range): range.isRevoked
-      case .change(let response): response.isRevoked
       }
     }
   }
@@ -48,16 +45,17 @@ package final class ResponsePieces: @unchecked Sendable {
     while position < parts.count {
       switch parts[position] {
       case .bytes(let bytes):
-        bytes.withUnsafeBytes { reply.append($0) }
+        // The heads of messages and their last fields are not worth a piece of their own.
+        let end: Int = bytes.count <= Self.unsplitBytesMax ? .max : end
+        guard bytes.withUnsafeBytes({ bytePieces.append($0, until: end, into: &reply) }) else {
+          return true
+        }
       case .pairs(let range):
         let isWritten = try range.withContext(reader) { context throws(StoreError) in
           try range.appendPairs(context, until: end, into: &reply)
         }
         guard isWritten else { return true }
         range.close()
-      case .change(let response):
-        guard try response.append(reader, until: end, into: &reply) else { return true }
-        response.close()
       }
       position += 1
     }
@@ -83,14 +81,10 @@ package final class RangeDraft {
   }
 
   /// Measures about `keysMax` further keys. Returns the response after the last ones, nil before.
-  /// `request` must be the one of the beginning. Throws as `ResponsePieces.next` does.
-  package func measure(
-    _ request: Etcdserverpb.RangeRequest.View,
-    keysMax: Int,
-    reader: StoreReader
-  ) throws(StoreError) -> ResponsePieces? {
+  /// Throws as `ResponsePieces.next` does.
+  package func measure(keysMax: Int, reader: StoreReader) throws(StoreError) -> ResponsePieces? {
     let isMeasured = try range.withContext(reader) { context throws(StoreError) in
-      try response.append(range, request, context, keysMax: keysMax)
+      try response.append(range, context, keysMax: keysMax)
     }
     return isMeasured ? ResponsePieces(response) : nil
   }
@@ -102,8 +96,6 @@ struct ResponseParts {
     case bytes([UInt8])
     /// Measured, and nothing of it read.
     case pairs(PinnedRange)
-    /// All of the response to a change.
-    case change(ChangeResponse)
   }
 
   private(set) var parts: [Part] = []
@@ -114,9 +106,19 @@ struct ResponseParts {
   mutating func append(_ body: (inout ByteWriter) -> Void) {
     var writer = ByteWriter(capacity: 64)
     body(&writer)
-    guard writer.count > 0 else { return }
-    parts.append(.bytes([UInt8](writer.bytes)))
-    length += writer.count
+    append(writer.bytes)
+  }
+
+  mutating func append(_ bytes: UnsafeRawBufferPointer) {
+    guard !bytes.isEmpty else { return }
+    parts.append(.bytes([UInt8](bytes)))
+    length += bytes.count
+  }
+
+  /// Appends the pairs of a range that was measured to have `byteCount` bytes.
+  mutating func append(_ range: PinnedRange, byteCount: Int) {
+    parts.append(.pairs(range))
+    length += byteCount
   }
 
   /// Appends the parts of a nested message as field `field`.
@@ -126,12 +128,11 @@ struct ResponseParts {
     length += content.length
   }
 
-  /// Appends what follows the header of a RangeResponse. `range` must have been made of `request`.
+  /// Appends what follows the header of a RangeResponse.
   /// Returns false when there are more than `keysMax` keys to be measured first, for the next time.
   @discardableResult
   mutating func append(
     _ range: PinnedRange,
-    _ request: Etcdserverpb.RangeRequest.View,
     _ context: ReadContext,
     keysMax: Int = .max
   ) throws(StoreError) -> Bool {
@@ -140,13 +141,9 @@ struct ResponseParts {
       append { $0.append(field: 4, varint: Int64(total)) }
       return true
     }
-    guard let extent = try range.measure(request, context, keysMax: keysMax) else { return false }
-    parts.append(.pairs(range))
-    length += extent.bytes
-    append { reply in
-      if extent.hasMore { reply.append(field: 3, varint: UInt64(1)) }
-      reply.append(field: 4, varint: Int64(extent.total))
-    }
+    guard let extent = try range.measure(context, keysMax: keysMax) else { return false }
+    append(range, byteCount: extent.bytes)
+    append { extent.appendCount(into: &$0) }
     return true
   }
 }
@@ -162,7 +159,7 @@ extension Store {
   ) throws(StoreError) -> ResponsePieces {
     let draft = try RangeDraft(request, header: header, store: self)
     while true {
-      if let pieces = try draft.measure(request, keysMax: .max, reader: reader) { return pieces }
+      if let pieces = try draft.measure(keysMax: .max, reader: reader) { return pieces }
     }
   }
 
@@ -212,7 +209,8 @@ extension ReadContext {
           PinnedRevision(wanted, current: revision, of: store, generation: generation, pin: pin)
         )
         answer.append { ResponseHeader.writeNested(revision: revision, into: &$0) }
-        try answer.append(range, request, self)
+        try answer.append(range, self)
+        range.forgetOrder()
         outcome.append(field: 1, content: answer)
       case .requestTxn(let nested):
         answer.append { $0.append(field: 1, lengthOfContent: 0) }

@@ -25,8 +25,6 @@ package final class StoreReader {
   var lastKey = ByteWriter(capacity: 64)
   /// The branches that the compares of a read-only txn have selected.
   var txnPath: [Bool] = []
-  /// Pairs gathered for sorting.
-  var gathered: [GatheredPair] = []
   /// How many keys this reader has resolved or counted one by one.
   package internal(set) var visitedKeyCount = 0
 
@@ -176,11 +174,6 @@ package final class StoreReader {
   /// again, and logs the cause.
   static let pauseMicroseconds: UInt32 = 10_000
 
-  /// Releases the pairs gathered for sorting.
-  func forgetGathered() {
-    gathered.removeAll(keepingCapacity: gathered.count < Self.chunkKeysMax)
-  }
-
   /// Visits every stored revision from main revision `first` up to `last`, in order. Throws
   /// `.corrupt` or `.unreadable`.
   func scan(
@@ -220,22 +213,4 @@ struct ResolvedKey {
   var pairBytes: UInt32
   /// Its place in `StoreReader.indexedPairs`; empty when it is not there.
   var indexedPair = 0..<0
-}
-
-/// The summary of a pair that is kept for sorting. The pair itself is read again, because it may be
-/// long once it is decompressed.
-struct GatheredPair {
-  /// The change that the pair is stored under.
-  var main: Int64
-  var sub: UInt32
-  /// Its place in the order of the keys.
-  var position: Int
-  /// How many of its bytes are sent.
-  var sentBytes: Int
-  /// The version or revision by which it is sorted, or the length of its value.
-  var number: Int64
-  /// The beginning of the value, if pairs are sorted by value.
-  var valuePrefix: [UInt8]
-
-  static let valuePrefixBytesMax = 256
 }

@@ -14,12 +14,12 @@ struct CompactionProgress {
     case storage
   }
 
-  /// Dropped revisions are handed to storage when they are this many. Flushes wait while it sorts them.
-  static let droppedMax = 1_000_000
-  /// The most revisions that one transaction deletes.
-  static let deletionsMax = 10_000
+  /// The most revisions that one transaction deletes. Each may change a page of its own, which stays in memory until the commit.
+  static let deletionsMax: Int = max(2000, MemoryBudget.process.scaled(10_000))
 
   var phase = Phase.idle
+  /// Whether the work on the index pauses until storage has deleted what was dropped so far.
+  var isDraining: Bool = false
   /// Whether the last step could do nothing: for a read that began before the compaction, or for a flush.
   var isWaiting = false
   var target: Int64 = -1
@@ -31,6 +31,14 @@ struct CompactionProgress {
   var finishedRanges: [RangeCompaction] = []
 }
 
+/// Bounds the memory of a compaction's revisions on their way from the index to the file.
+package struct CompactionLimits: Sendable {
+  /// They are handed to storage, which sorts and packs them, when they are this many.
+  package var droppedMax: Int = MemoryBudget.process.scaled(128 << 10)
+  /// With this many, of about 4 bytes each, the index waits. The more are deleted together, the less often a page is rewritten.
+  package var waitingMax: Int = MemoryBudget.process.scaled(16 << 20)
+}
+
 extension Store {
   /// Everything that compactions up to this revision made unreachable has been removed. Any thread.
   package var finishedCompaction: Revision {
@@ -40,7 +48,7 @@ extension Store {
   /// Whether the next `compactionStep` works on the index, while writes wait. Flush thread.
   package var isCompactingIndex: Bool {
     switch compaction.phase {
-    case .index, .range: true
+    case .index, .range: !compaction.isDraining
     case .idle, .storage: false
     }
   }
@@ -53,7 +61,8 @@ extension Store {
 
   /// Whether the compaction waits for a read that has pinned an older revision. Flush thread.
   package var isCompactionBlockedByPin: Bool {
-    if case .storage = compaction.phase { false } else { compaction.isWaiting }
+    if case .storage = compaction.phase { return false }
+    return compaction.isWaiting && !compaction.isDraining
   }
 
   /// Ends the wait of the compaction in progress for responses that clients are reading. They fail with `.compacted` at their next
@@ -76,6 +85,10 @@ extension Store {
       compaction.generation = generation
     }
     compaction.isWaiting = false
+    if compaction.isDraining {
+      compaction.isDraining = try deleteDropped(quotaBytes: quotaBytes)
+      return true
+    }
     switch compaction.phase {
     case .idle:
       let target = compactedRevision.rawValue
@@ -94,14 +107,7 @@ extension Store {
       removeStep(of: range, from: cursor, limit: limit)
       return true
     case .storage:
-      let progress = try storage.commitDeletions(
-        countMax: CompactionProgress.deletionsMax,
-        quotaBytes: quotaBytes
-      )
-      if progress != .idle || storage.waitingDeletions > 0 {
-        compaction.isWaiting = progress != .more
-        return true
-      }
+      if try deleteDropped(quotaBytes: quotaBytes) { return true }
       if try pruneOrigins() { return true }
       lock.lockForReading()
       if isCompactionCurrent { compactionFinished.store(compaction.target, ordering: .releasing) }
@@ -109,6 +115,17 @@ extension Store {
       compaction.phase = .idle
       return compactedRevision.rawValue > compaction.target || pendingRangeCompaction != nil
     }
+  }
+
+  /// Commits one transaction of deletions, unless they have to wait. Returns whether storage has more to do.
+  private func deleteDropped(quotaBytes: Int?) throws(StorageError) -> Bool {
+    let progress = try storage.commitDeletions(
+      countMax: CompactionProgress.deletionsMax,
+      quotaBytes: quotaBytes
+    )
+    guard progress != .idle || storage.waitingDeletions > 0 else { return false }
+    compaction.isWaiting = progress != .more
+    return true
   }
 
   /// False once a snapshot is installed, which can happen in the middle of a step. The step must then change nothing, and the
@@ -140,14 +157,15 @@ extension Store {
     origins.noteDropped(compaction.dropped[known...])
     lock.unlock()
     let isLastStep = next == nil
-    if isLastStep || compaction.dropped.count >= CompactionProgress.droppedMax {
-      StoreStatistics.add(compaction.dropped.count, to: statistics.compactedKeyCounter)
-      storage.delete(compaction.dropped) { isCompactionCurrent }
-      compaction.dropped.removeAll()
-    }
-    if isLastStep {
-      compaction.phase = .storage
-      isFlushWanted.store(storage.waitingDeletions > 0, ordering: .releasing)
+    guard isLastStep || compaction.dropped.count >= compactionLimits.droppedMax else { return next }
+    StoreStatistics.add(compaction.dropped.count, to: statistics.compactedKeyCounter)
+    storage.delete(compaction.dropped) { isCompactionCurrent }
+    compaction.dropped.removeAll(keepingCapacity: !isLastStep)
+    let waiting: Int = storage.waitingDeletions
+    if isLastStep { compaction.phase = .storage }
+    compaction.isDraining = !isLastStep && waiting >= compactionLimits.waitingMax
+    if waiting > 0, isLastStep || compaction.isDraining {
+      isFlushWanted.store(true, ordering: .releasing)
     }
     return next
   }

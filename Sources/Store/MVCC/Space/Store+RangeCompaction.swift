@@ -25,6 +25,7 @@ extension Store {
       ?? RangeCompaction(key: key, end: end, revision: 0, firstAppliedAt: current)
     range.revision = max(range.revision, revision.rawValue)
     replaceRangeCompactions(with: ranges + [range])
+    releaseBorrowedKeysSoon()
     if !isTracked {
       space.track(range, history: estimatedHistory(of: range), live: index.liveSpace)
     }

@@ -10,13 +10,13 @@ extension Store {
   /// Throws `.leaseNotFound`, `.keyNotFound` or `.limitExceeded`.
   ///
   /// Pairs beyond the first `pairBytesMax` bytes are encoded later: then the whole
-  /// response is in the pieces returned, and nothing is appended.
+  /// response is in the pieces returned, and nothing is appended. Nil omits all pairs, for a response that nobody reads.
   @discardableResult
   package func put(
     _ request: Etcdserverpb.PutRequest.View,
     header: ResponseHeader,
     reply: inout ByteWriter,
-    pairBytesMax: Int = .max
+    pairBytesMax: Int? = .max
   ) throws(StoreError) -> ResponsePieces? {
     if request.lease != 0 { try checkLease(request.lease) }
     if request.ignoreValue || request.ignoreLease { try checkExists(request.key) }
@@ -31,36 +31,7 @@ extension Store {
     applyPut(request, in: &change, reply: &reply)
     current = main
     precondition(reply.count > start)
-    return takePieces(of: change, from: start, of: &reply)
-  }
-
-  /// Takes a response of which pairs are still to be read out of `reply`, where it begins at `start`.
-  @inline(__always)
-  func takePieces(
-    of change: WriteTransaction,
-    from start: Int,
-    of reply: inout ByteWriter
-  ) -> ResponsePieces? {
-    change.later.pairs.isEmpty ? nil : makePieces(of: change, from: start, of: &reply)
-  }
-
-  private func makePieces(
-    of change: WriteTransaction,
-    from start: Int,
-    of reply: inout ByteWriter
-  ) -> ResponsePieces {
-    // The pairs that the change removed existed at the revision before it.
-    let wanted = max(0, min(change.main - 1, change.later.oldestRevision))
-    let pinned = PinnedRevision(
-      wanted,
-      current: change.main,
-      of: self,
-      generation: generation.load(ordering: .acquiring),
-      pin: RevisionPin(wanted, in: pins)
-    )
-    let bytes = [UInt8](reply.bytes[start...])
-    reply.truncate(to: start)
-    return ResponsePieces(ChangeResponse(bytes, change.later, startingAt: start, pinned))
+    return change.later.takePieces(from: &reply)
   }
 
   /// See `put` for `pairBytesMax` and what is returned.
@@ -69,7 +40,7 @@ extension Store {
     _ request: Etcdserverpb.DeleteRangeRequest.View,
     header: ResponseHeader,
     reply: inout ByteWriter,
-    pairBytesMax: Int = .max
+    pairBytesMax: Int? = .max
   ) throws(StoreError) -> ResponsePieces? {
     let start = reply.count
     var change = WriteTransaction(
@@ -83,16 +54,18 @@ extension Store {
     applyDelete(request, in: &change, reply: &reply)
     precondition(finds == (change.count > 0))
     if change.count > 0 { current = change.main }
-    return takePieces(of: change, from: start, of: &reply)
+    return change.later.takePieces(from: &reply)
   }
 
   /// Deletes keys that belong together, in this order, in one revision; none when no key is there.
   package func delete(_ keys: [UnsafeRawBufferPointer]) {
     var change = WriteTransaction(main: current + 1)
     limitEvents(adding: keys.count)
-    let bytesBefore = storage.activeBytes
-    for key in keys where index.find(key)?.isLive == true { delete(key, in: &change) }
-    noteDeletion(since: bytesBefore)
+    change.deletionsLeft = keys.count
+    for key in keys {
+      if let record = index.find(key), record.isLive { delete(record, in: &change) }
+    }
+    endDeletion(in: &change)
     if change.count > 0 { current = change.main }
   }
 
@@ -111,6 +84,7 @@ extension Store {
     if revision.rawValue <= compacted { throw .compacted }
     if revision.rawValue > current { throw .futureRevision }
     compacted = revision.rawValue
+    releaseBorrowedKeysSoon()
     space.compact(at: compacted, newest: current, live: index.liveSpace)
     noteInStateHash(main: compacted, sub: .max, tag: 2, bytes: nil)
   }
@@ -135,11 +109,17 @@ struct WriteTransaction {
   var count: UInt32 = 0
   /// The pairs of the response that are read later.
   var later: DeferredPairs
+  /// How many keys the current operation is still going to delete, if it may delete several.
+  var deletionsLeft: Int = 0
+  /// The tombstones of the current operation that are not in the memtable yet.
+  var run: TombstoneRun?
 
   init(main: Int64, later: DeferredPairs = DeferredPairs()) {
     self.main = main
     self.later = later
   }
+
+  var nextRevision: ChangeRevision { ChangeRevision(main: main, sub: Int64(count)) }
 
   /// The revision that a read within the transaction reads at and reports.
   var readRevision: Int64 { count > 0 ? main : main - 1 }
@@ -155,12 +135,15 @@ extension Store {
   ) {
     var value = request.value
     var lease = request.lease
-    if request.prevKV || request.ignoreValue || request.ignoreLease {
-      if let record = index.find(request.key), record.isLive, let pair = readPair(of: record) {
-        if request.ignoreValue { value = pair.value }
-        if request.ignoreLease { lease = pair.lease }
-        if request.prevKV { append(pair, of: record, field: 2, in: &change, reply: &reply) }
-      }
+    if request.prevKV {
+      let none = UnsafeRawBufferPointer(start: nil, count: 0)
+      appendPreviousPairs(key: request.key, rangeEnd: none, field: 2, in: &change, reply: &reply)
+    }
+    if request.ignoreValue || request.ignoreLease,
+      let record = index.find(request.key), record.isLive, let pair = readPair(of: record)
+    {
+      if request.ignoreValue { value = pair.value }
+      if request.ignoreLease { lease = pair.lease }
     }
     let (liveBefore, amountBefore) = (index.liveSpace, index.liveAmount)
     let life = index.put(
@@ -197,21 +180,23 @@ extension Store {
     reply: inout ByteWriter
   ) {
     let span = KeySpan(key: request.key, rangeEnd: request.rangeEnd)
-    if span.shape == .single {
-      guard let record = index.find(span.key), record.isLive else { return }
-      reply.append(field: 2, varint: Int64(1))
-      if request.prevKV, let pair = readPair(of: record) {
-        append(pair, of: record, field: 3, in: &change, reply: &reply)
-      }
-      delete(span.key, in: &change)
-      return
-    }
-    let count = index.liveCount(in: span)
-    reply.append(field: 2, varint: Int64(count))
+    let single: KeyRecord? = span.shape == .single ? index.find(span.key) : nil
+    let count: Int =
+      span.shape == .single ? (single?.isLive == true ? 1 : 0) : index.liveCount(in: span)
     guard count > 0 else { return }
-    if request.prevKV { appendPreviousPairs(in: span, in: &change, reply: &reply) }
+    reply.append(field: 2, varint: Int64(count))
+    if request.prevKV {
+      appendPreviousPairs(
+        key: request.key,
+        rangeEnd: request.rangeEnd,
+        field: 3,
+        in: &change,
+        reply: &reply
+      )
+    }
+    if let single { return delete(single, in: &change) }
     limitEvents(adding: count)
-    let bytesBefore = storage.activeBytes
+    change.deletionsLeft = count
     // Loaded once, which saves a retain and a release per key.
     let space = space
     index.deleteAll(in: span, main: change.main, sub: change.count) {
@@ -219,55 +204,11 @@ extension Store {
     } endLeaf: {
       noteSteps($0)
     }
-    noteDeletion(since: bytesBefore)
+    endDeletion(in: &change)
   }
 
-  /// Appends the pairs that a range deletion is about to delete. Those that are left for later are not read.
-  private func appendPreviousPairs(
-    in span: KeySpan,
-    in change: inout WriteTransaction,
-    reply: inout ByteWriter
-  ) {
-    index.scan(span, at: .max) { record, _ in
-      let isPostponed = change.later.postpone(
-        byteCount: Int(record.pairBytes),
-        main: record.modMain,
-        sub: record.modSub,
-        field: 3,
-        into: &reply
-      )
-      if !isPostponed, let pair = readPair(of: record) {
-        reply.append(field: 3, content: pair.encoded)
-      }
-      noteSteps(isPostponed ? 1 : Self.stepsPerRead)
-      return true
-    }
-  }
-
-  /// See `backlogBytes`.
-  private func noteDeletion(since activeBytes: Int) {
-    deletionBytes.active = max(deletionBytes.active, storage.activeBytes - activeBytes)
-  }
-
-  /// Appends the pair that a change is about to replace.
-  @inline(__always)
-  private func append(
-    _ pair: KeyValueBytes,
-    of record: KeyRecord,
-    field: Int,
-    in change: inout WriteTransaction,
-    reply: inout ByteWriter
-  ) {
-    change.later.append(
-      pair.encoded,
-      main: record.modMain,
-      sub: record.modSub,
-      field: field,
-      into: &reply
-    )
-  }
-
-  private func delete(_ key: UnsafeRawBufferPointer, in change: inout WriteTransaction) {
+  private func delete(_ record: KeyRecord, in change: inout WriteTransaction) {
+    let key = record.key
     let (spaceBefore, bytesBefore) = (index.liveSpace, index.liveDataBytes)
     let hadLease = index.delete(key, main: change.main, sub: change.count)
     let deleted = KeyIndex.DeletedKey(
@@ -280,7 +221,7 @@ extension Store {
     noteSteps(1)
   }
 
-  /// Does everything for a key that the index has just deleted.
+  /// Does everything for a key that the index has just deleted. Its bytes must be those in the index.
   @inline(__always)
   private func storeTombstone(
     of deleted: KeyIndex.DeletedKey,
@@ -288,7 +229,9 @@ extension Store {
     _ space: SpaceLedger
   ) {
     prefixes?.add(PrefixAmount(bytes: -deleted.dataBytes, keys: -1), to: deleted.key)
-    let size = store(KeyValueParts(key: deleted.key), isTombstone: true, in: &change)
+    let size: Int =
+      borrow(deleted.key, in: &change)
+      ?? store(KeyValueParts(key: deleted.key), isTombstone: true, in: &change)
     space.add(pairBytes: size)
     space.noteChange(of: deleted.key, bytes: size, liveGrowth: -deleted.space)
     StoreStatistics.add(1, to: statistics.deleteCounter)
@@ -303,22 +246,30 @@ extension Store {
     in change: inout WriteTransaction
   ) -> Int {
     var size = 0
-    let revision = ChangeRevision(main: change.main, sub: Int64(change.count))
-    storage.append(revision, tombstone: isTombstone) { writer in
+    storage.append(change.nextRevision, tombstone: isTombstone) { writer in
       parts.encode(into: &writer)
       size = writer.count
-      noteInStateHash(
-        main: revision.main,
-        sub: UInt64(revision.sub),
-        tag: isTombstone ? 1 : 0,
-        bytes: writer.bytes
-      )
-      if recordsEvents {
-        events.append(revision, isTombstone: isTombstone, encoded: writer.bytes)
-      }
+      note(writer.bytes, isTombstone: isTombstone, in: &change)
     }
-    change.count += 1
     return size
+  }
+
+  /// Notes the next change of a request in the state hash and the events.
+  @inline(__always)
+  func note(
+    _ encoded: UnsafeRawBufferPointer,
+    isTombstone: Bool,
+    in change: inout WriteTransaction
+  ) {
+    let revision: ChangeRevision = change.nextRevision
+    noteInStateHash(
+      main: revision.main,
+      sub: UInt64(revision.sub),
+      tag: isTombstone ? 1 : 0,
+      bytes: encoded
+    )
+    if recordsEvents { events.append(revision, isTombstone: isTombstone, encoded: encoded) }
+    change.count += 1
   }
 
   /// Resets the state hash, at an entry at which all members do so.
@@ -337,7 +288,7 @@ extension Store {
 
   /// Reads the newest pair of a key. If that fails, the store is damaged: the change is finished without the pair, and
   /// neither it nor its response is ever seen, because `damage` stops reads, commits and the replica.
-  private func readPair(of record: KeyRecord) -> KeyValueBytes? {
+  func readPair(of record: KeyRecord) -> KeyValueBytes? {
     let pair = (try? applyReader.pair(record.modMain, record.modSub)).flatMap(KeyValueBytes.init)
     if pair == nil { noteMissingPair() }
     return pair

@@ -22,14 +22,8 @@ extension Store {
 
   /// Whether applying the request now may wait for the disk. Never waits. See `put` for `pairBytesMax`. Apply thread, inside a
   /// batch.
-  package func readsFromDisk(_ request: WriteRequest, pairBytesMax: Int) -> Bool {
-    let context = ReadContext(
-      store: self,
-      reader: applyReader,
-      revision: current,
-      compacted: compacted,
-      isApply: true
-    )
+  package func readsFromDisk(_ request: WriteRequest, pairBytesMax: Int?) -> Bool {
+    let context: ReadContext = applyContext(at: current)
     var (isResident, probesLeft) = (true, Self.probedPairsMax)
     context.forEachRead(of: request, pairBytesMax) { read in
       guard isResident else { return }
@@ -44,14 +38,14 @@ extension Store {
   /// Loads the pairs that requests are going to read: all for the first request, and for as many others as share its round of
   /// disk reads. `next` returns nil after the last request; each must stay valid until the following call. Calls `whilePaused`
   /// before each round. Apply thread, between batches.
-  package func loadPairs(pairBytesMax: Int, of next: () -> WriteRequest?) {
+  package func loadPairs(of next: () -> (request: WriteRequest, pairBytesMax: Int?)?) {
     // Unlike the apply thread's reader, this one does not take a pair that a compaction has removed for damage.
     let reader = makeReader()
     var loader = PairLoader(reader, decompresses: false)
     whilePaused?()
     try? withOneContext(reader) { context in
       var isFirst = true
-      while loader.count < PairLoader.batchPairsMax, let request = next() {
+      while loader.count < PairLoader.batchPairsMax, let (request, pairBytesMax) = next() {
         context.forEachRead(of: request, pairBytesMax) { read in
           var read = read
           read.bytesMax = min(read.bytesMax, Self.loadedBytesMax)
@@ -71,16 +65,18 @@ extension Store {
 extension ReadContext {
   fileprivate func forEachRead(
     of request: WriteRequest,
-    _ pairBytesMax: Int,
+    _ pairBytesMax: Int?,
     _ visit: (PairRead) -> Void
   ) {
     switch request {
     case .put(let put):
-      guard put.prevKV || put.ignoreValue || put.ignoreLease else { return }
+      guard (put.prevKV && pairBytesMax != nil) || put.ignoreValue || put.ignoreLease else {
+        return
+      }
       let span = KeySpan(key: put.key, rangeEnd: UnsafeRawBufferPointer(start: nil, count: 0))
       visit(PairRead(span: span, revision: revision))
     case .deleteRange(let delete):
-      guard delete.prevKV else { return }
+      guard delete.prevKV, let pairBytesMax else { return }
       // The reader pool reads the pairs that do not fit into the reply.
       let span = KeySpan(key: delete.key, rangeEnd: delete.rangeEnd)
       visit(PairRead(span: span, revision: revision, bytesMax: pairBytesMax))
@@ -97,7 +93,7 @@ extension ReadContext {
 
   private func forEachRead(
     of branch: some Sequence<Etcdserverpb.RequestOp.View>,
-    _ pairBytesMax: Int,
+    _ pairBytesMax: Int?,
     _ visit: (PairRead) -> Void
   ) {
     for operation in branch {
@@ -107,11 +103,14 @@ extension ReadContext {
         forEachRead(of: .deleteRange(delete), pairBytesMax, visit)
       case .requestTxn(let nested): forEachRead(of: .txn(nested), pairBytesMax, visit)
       case .requestRange(let range):
-        guard !range.countOnly, let wanted = try? readRevision(range) else { continue }
+        guard !range.countOnly, let pairBytesMax, let wanted = try? readRevision(range) else {
+          continue
+        }
         if range.keysOnly, !range.needsGathering, wanted == revision { continue }
         let limit = range.limit > 0 && !range.needsGathering ? Int(range.limit) : .max
         let span = KeySpan(key: range.key, rangeEnd: range.rangeEnd)
-        visit(PairRead(span: span, revision: wanted, limit: limit))
+        let bytesMax: Int = range.needsGathering ? .max : pairBytesMax
+        visit(PairRead(span: span, revision: wanted, limit: limit, bytesMax: bytesMax))
       case nil: continue
       }
     }

@@ -23,7 +23,6 @@ extension Store {
     if !ranges.isEmpty {
       metadata.append((RangeCompaction.metadataKey, RangeCompaction.encoded(ranges)))
     }
-    deletionBytes = (active: 0, sealed: deletionBytes.active)
     return storage.seal(metadata: metadata + [(StoredState.key, state.encoded())])
   }
 
@@ -43,11 +42,9 @@ extension Store {
   /// Bytes applied but not yet below the memtables. Apply thread.
   package var unflushedBytes: Int { storage.activeBytes + storage.sealedBytes }
 
-  /// The part of `unflushedBytes` for which writes have to wait. It excludes the largest range deletion of each memtable, whose
-  /// tombstones take less memory than the index does for their keys. Apply thread.
-  package var backlogBytes: Int {
-    storage.activeBytes - deletionBytes.active + max(0, storage.sealedBytes - deletionBytes.sealed)
-  }
+  /// The part of `unflushedBytes` for which writes have to wait. It excludes the tombstones whose keys are borrowed, which take far
+  /// less memory than the index does for these keys. Apply thread.
+  package var backlogBytes: Int { storage.memoryBytes }
 
   /// Whether a compaction waits for a seal: storage deletes revisions only once what supersedes
   /// them is on the disk too. Seal soon, however little there is to flush. Any thread.

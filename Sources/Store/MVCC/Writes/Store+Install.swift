@@ -10,13 +10,19 @@ extension Store {
   /// sees the new state yet. Recorded events that were not taken are dropped, so watchers must
   /// catch up from the history.
   ///
-  /// Throws when the file cannot be put in place; the store must not be used any more then.
+  /// Without `content`, the old index is freed first, and the new one is read from the file while all readers wait. That is for a
+  /// member whose memory cannot hold both.
+  ///
+  /// Throws when the file cannot be put in place or read; the store must not be used any more then.
   package func install(
-    _ content: StoreContent,
+    _ content: StoreContent?,
     from path: String,
     hidden: () -> Void
   ) throws(StorageError) {
-    var old: KeyIndex?
+    let oldKeyCount: Int = statistics.keys
+    // Freeing a large index takes a while: not under the lock, if that can be avoided.
+    var old: KeyIndex? = content == nil ? nil : index
+    var failure: StorageError?
     try storage.install(from: path) { replace in
       lock.lockForWriting()
       defer { lock.unlock() }
@@ -24,28 +30,42 @@ extension Store {
       // generation.
       generation.add(1, ordering: .sequentiallyConsistent)
       replace()
-      old = index
-      index = content.index
-      space = content.space
-      origins = content.origins
-      if let prefixes { content.prefixes?.takeRejections(from: prefixes) }
-      prefixes = content.prefixes
-      limits.replace(with: content.limits)
-      current = content.state.current
-      compacted = content.state.compacted
-      compactedChanges?.revision = content.state.compacted - 1
-      stateHash = content.state.stateHash
-      replaceRangeCompactions(with: content.ranges)
-      compactionFinished.store(content.state.compactionFinished, ordering: .releasing)
-      events.removeAll()
-      eventsAfter = current
-      deletionBytes = (0, 0)
       hidden()
-      publish()
+      do throws(StorageError) {
+        if let content { adopt(content) } else { adopt(try readContentInPlaceOfIndex()) }
+      } catch {
+        damage.halt(error)
+        failure = error
+      }
     }
-    // Freeing a large index takes a while: not under the lock.
-    let oldKeyCount: Int = old.take()?.liveCount ?? 0
+    if let failure { throw failure }
+    _ = old.take()
     noteFreed(bytes: oldKeyCount * Self.indexBytesPerKey)
+  }
+
+  private func readContentInPlaceOfIndex() throws(StorageError) -> StoreContent {
+    index = KeyIndex()
+    Heap.trim()
+    return try StoreContent(reading: storage.base, leases: leases)
+  }
+
+  /// The lock must be held.
+  private func adopt(_ content: StoreContent) {
+    index = content.index
+    space = content.space
+    origins = content.origins
+    if let prefixes { content.prefixes?.takeRejections(from: prefixes) }
+    prefixes = content.prefixes
+    limits.replace(with: content.limits)
+    current = content.state.current
+    compacted = content.state.compacted
+    compactedChanges?.revision = content.state.compacted - 1
+    stateHash = content.state.stateHash
+    replaceRangeCompactions(with: content.ranges)
+    compactionFinished.store(content.state.compactionFinished, ordering: .releasing)
+    events.removeAll()
+    eventsAfter = current
+    publish()
   }
 
   /// Updates the values that readers load without the lock. The lock must be held.

@@ -15,7 +15,7 @@ extension Store {
     _ request: Etcdserverpb.TxnRequest.View,
     header: ResponseHeader,
     reply: inout ByteWriter,
-    pairBytesMax: Int = .max
+    pairBytesMax: Int? = .max
   ) throws(StoreError) -> ResponsePieces? {
     let context = applyContext(at: current)
     do throws(StoreError) {
@@ -33,10 +33,9 @@ extension Store {
     if let prefixes { try checkLimits(request, prefixes) }
     step = 0
     StoreStatistics.add(1, to: statistics.txnCounter)
-    let start = reply.count
     var change = WriteTransaction(
       main: current + 1,
-      later: DeferredPairs(start: start, bytesMax: pairBytesMax)
+      later: DeferredPairs(start: reply.count, bytesMax: pairBytesMax)
     )
     let beginning = change.later.mark(reply)
     step = 0
@@ -46,7 +45,7 @@ extension Store {
     headerScratch.removeAll()
     header.write(revision: Revision(current), into: &headerScratch)
     change.later.insert(headerScratch.bytes, at: beginning, in: &reply)
-    return takePieces(of: change, from: start, of: &reply)
+    return change.later.takePieces(from: &reply)
   }
 
   /// Executes a read-only txn, on any thread. Throws `.compacted`, `.futureRevision` or `.corrupt`
@@ -72,18 +71,6 @@ extension Store {
         return try context.appendReadOnlyTxn(request, &step, until: end, reply: &reply)
       }
     }
-  }
-
-  /// A context for reads inside a batch.
-  @inline(__always)
-  private func applyContext(at main: Int64) -> ReadContext {
-    ReadContext(
-      store: self,
-      reader: applyReader,
-      revision: main,
-      compacted: compacted,
-      isApply: true
-    )
   }
 
   /// Checks the puts of the branches taken, as far as that needs state.
@@ -154,24 +141,6 @@ extension Store {
       case nil: continue
       }
       change.later.closeField(3, since: start, in: &reply)
-    }
-  }
-
-  private func appendRange(
-    _ request: Etcdserverpb.RangeRequest.View,
-    in change: inout WriteTransaction,
-    reply: inout ByteWriter
-  ) {
-    statistics.rangeCounter.add(1, ordering: .relaxed)
-    let context = applyContext(at: change.readRevision)
-    ResponseHeader.writeNested(revision: context.revision, into: &reply)
-    let wanted = request.revision <= 0 ? context.revision : request.revision
-    change.later.note(revision: wanted)
-    do throws(StoreError) {
-      try context.appendRange(request, at: wanted, into: &reply, &change.later)
-    } catch {
-      precondition(error == .corrupt, "a range within a txn failed after its checks: \(error)")
-      noteMissingPair()
     }
   }
 }

@@ -41,7 +41,7 @@ extension LMDBStorage {
     in environment: LMDBEnvironment
   ) throws(StorageError) {
     let summary = environment.committed.summary
-    guard environment.codec.format.allowsIndex, batch.table != nil, summary.index == nil,
+    guard environment.codec.format.allowsIndex, batch.revisions != nil, summary.index == nil,
       !environment.hasTriedIndex
     else { return }
     var space = summary.plainSpace
@@ -54,7 +54,7 @@ extension LMDBStorage {
 
   package var startsFromIndex: Bool {
     options.mayStartFromIndex && published.withLock { $0.summary.index?.isComplete == true }
-      && !hasDamagedIndex
+      && !hasDamagedIndex && (try? unfinishedFlush()) == nil
   }
 
   package func scanIndex(_ visit: IndexVisitor) throws(StorageError) {

@@ -16,7 +16,7 @@ extension LMDBEnvironment {
   /// nothing has changed.
   func commit(_ batch: RevisionBatch, path: String) throws(StorageError) {
     // A revision that is written again must not stay hidden.
-    if let first = batch.table?.first, first <= committed.summary.lastWritten,
+    if let first = batch.revisions?.first, first <= committed.summary.lastWritten,
       committed.summary.hiddenCount > 0
     {
       try commit(RevisionBatch(), path: path) { planner throws(StorageError) in
@@ -75,6 +75,7 @@ extension LMDBEnvironment {
     )
     keys += plan.listKeys
     keys.append(KeyRange(NamedKey.summary))
+    keys.append(KeyRange(NamedKey.unfinishedFlush))
     if committed.summary.index != nil { keys += plan.indexKeys }
     keys.append(KeyRange(indexBlock: .last))
     keys += plan.recordKeys

@@ -17,7 +17,7 @@ package typealias ExportJudge = (ExportPurpose, _ start: FileGrowth, _ now: File
 /// Everything that a store has committed at one moment, metadata and revisions: as a stream of
 /// records for another member, which parses it with `RecordParser`, or one by one.
 ///
-/// Every record is verified, and the end is reached only if none is missing.
+/// Every record is verified, and the end is reached only if none is missing. The pieces of an unfinished flush are not part of it.
 ///
 /// It is a read transaction: commits continue and are not part of it, and neither a defragmentation
 /// nor an install disturbs it. Until it ends, LMDB reuses no page that was in use when it began, so
@@ -214,6 +214,8 @@ private final class ExportCursor: @unchecked Sendable {
   var activity: Activity?
   var keepsCompression = false
   private let cancellation: Cancellation
+  /// The first revision of an unfinished flush.
+  private let end: ChangeRevision
   private var position = Position.format
   /// Records of the stream before `position`, of which `takenBytes` have been handed out.
   private var pending = ByteWriter()
@@ -229,6 +231,7 @@ private final class ExportCursor: @unchecked Sendable {
       opened = snapshot
       // The pages in use stand for the metadata, which is never compressed.
       let summary = try snapshot.summary() ?? StoreSummary()
+      end = try snapshot.records.unfinishedFlush() ?? .last
       bytesMax = snapshot.bytesOccupied &+ summary.plainSpace
       self.snapshot = snapshot
     } catch {
@@ -254,9 +257,12 @@ private final class ExportCursor: @unchecked Sendable {
     let cost: Int = onlyMeasures ? Self.lengthCost : Self.valueCost
     var space = 0
     defer { activity?.advance(by: cost * space) }
-    let isAtEnd = try snapshot.forEachChange(from: first) { change throws(StorageError) in
+    var isAtEnd = true
+    _ = try snapshot.forEachChange(from: first) { change throws(StorageError) in
+      guard change.revision < end else { return false }
       space += RecordSpace.bytes(ofPair: change.header.contentBytes)
-      return try visit(change)
+      isAtEnd = try visit(change)
+      return isAtEnd
     }
     guard isAtEnd, !onlyMeasures else { return isAtEnd }
     try snapshot.checkAllKeys { cancellation.isSet.load(ordering: .relaxed) }

@@ -272,6 +272,10 @@ final class LMDBReader: RevisionReader {
     slot.prefetch(revisions)
   }
 
+  func unfinishedFlush() throws(StorageError) -> ChangeRevision? {
+    try slot.reading { snapshot throws(StorageError) in try snapshot.records.unfinishedFlush() }
+  }
+
   func revision(from first: ChangeRevision) throws(StorageError) -> ChangeRevision? {
     try slot.reading { snapshot throws(StorageError) in try snapshot.revision(from: first) }
   }

@@ -235,6 +235,7 @@ extension LMDBStorage {
         try writer.write(named: NamedKey.metadata(name), value)
         return true
       }
+      if let first = try snapshot.records.unfinishedFlush() { try writer.write(.set(first)) }
     }
     // The copy has a digest of its own, which would hide that a record was lost before or while it was made.
     guard let summary = try snapshot.summary() else { return }

@@ -175,6 +175,7 @@ package final class LMDBStorage: RevisionStorage {
     writing = Mutex(Writing(environment: environment))
     current = Mutex(.open(environment))
     publishSizes(environment)
+    if !options.isReadOnly { try discardUnfinishedFlush() }
   }
 
   deinit {
@@ -350,6 +351,13 @@ package final class LMDBStorage: RevisionStorage {
     }
   }
 
+  package func unfinishedFlush() throws(StorageError) -> ChangeRevision? {
+    let reader = makeLMDBReader()
+    try reader.begin()
+    defer { reader.end() }
+    return try reader.unfinishedFlush()
+  }
+
   package func scan(
     from first: ChangeRevision,
     through last: ChangeRevision,
@@ -362,6 +370,7 @@ package final class LMDBStorage: RevisionStorage {
     if first != .first || hiddenCount > 0 { try finishSuspendedCheck() }
     let check = suspendedCheck.withLock { $0.take() }
     defer { withExtendedLifetime(check) {} }
+    let last = try min(last, reader.unfinishedFlush()?.predecessor ?? .last)
     _ = try reader.slot.scan(from: first, through: last, following: check?.structure, visit)
   }
 

@@ -9,27 +9,48 @@ import Synchronization
 /// below the `published` it loaded (acquire). Nothing published is ever moved or changed, and the
 /// memory is freed with the table.
 final class Memtable: @unchecked Sendable {
+  /// One revision, or a run of tombstones that begins with it.
   struct Entry {
+    private static let tombstoneFlag: UInt = 1
+    private static let runFlag: UInt = 2
+    private static let flagBits: UInt = 2
+
     let revision: ChangeRevision
-    let start: UnsafeRawPointer
-    /// Length in the upper bits, the tombstone flag in the lowest.
-    let lengthAndFlag: UInt
+    /// The value's bytes, or the run, which the table retains.
+    private let start: UnsafeRawPointer
+    /// The value's length in the upper bits.
+    private let lengthAndFlags: UInt
 
     @inline(__always)
     init(_ revision: ChangeRevision, start: UnsafeRawPointer, count: Int, tombstone: Bool) {
       self.revision = revision
       self.start = start
-      lengthAndFlag = UInt(count) << 1 | (tombstone ? 1 : 0)
+      lengthAndFlags = UInt(count) << Self.flagBits | (tombstone ? Self.tombstoneFlag : 0)
     }
 
+    init(_ run: TombstoneRun) {
+      revision = run.first
+      start = UnsafeRawPointer(Unmanaged.passUnretained(run).toOpaque())
+      lengthAndFlags = Self.runFlag
+    }
+
+    @inline(__always)
+    var isRun: Bool { lengthAndFlags & Self.runFlag != 0 }
+
+    @inline(__always)
+    var run: TombstoneRun? { isRun ? Unmanaged.fromOpaque(start).takeUnretainedValue() : nil }
+
+    /// Empty for a run.
     var value: RevisionValue {
       RevisionValue(
-        bytes: UnsafeRawBufferPointer(start: start, count: Int(lengthAndFlag >> 1)),
-        tombstone: lengthAndFlag & 1 == 1
+        bytes: UnsafeRawBufferPointer(start: start, count: Int(lengthAndFlags >> Self.flagBits)),
+        tombstone: lengthAndFlags & Self.tombstoneFlag != 0
       )
     }
   }
 
+  /// What a revision adds to `bytes` beside its value.
+  static let entryBytes: Int = MemoryLayout<Entry>.size
   /// A segment of entries fills one chunk of the pool.
   private static let segmentShift = 15
   private static let segmentEntries = 1 << segmentShift
@@ -45,10 +66,13 @@ final class Memtable: @unchecked Sendable {
   // Only the writer uses the following fields, and `deinit`, which runs when no other user is left.
   private var chunks: [UnsafeMutableRawPointer] = []
   private var blocks: [ByteBlock] = []
+  private var runs: [TombstoneRun] = []
   private var free: UnsafeMutableRawPointer?
   private var freeBytes = 0
   /// Bytes of the values and their entries. Only the writer may read it until the table is sealed.
   private(set) var bytes = 0
+  /// The part of `bytes` that stands for runs of tombstones, and is not in memory. The same rule applies.
+  private(set) var borrowedBytes: Int = 0
 
   init(pool: ChunkPool) {
     self.pool = pool
@@ -102,6 +126,15 @@ final class Memtable: @unchecked Sendable {
     publish(Entry(revision, start: start, count: block.count, tombstone: tombstone))
   }
 
+  /// Adds tombstones above all other revisions. Writer only.
+  func append(_ run: TombstoneRun) {
+    runs.append(run)
+    publish(Entry(run))
+    // `publish` has counted one entry.
+    bytes += run.encodedBytes + (run.count - 1) * Self.entryBytes
+    borrowedBytes += run.encodedBytes + run.count * Self.entryBytes
+  }
+
   @inline(__always)
   private func claim(_ length: Int) -> UnsafeMutableRawPointer {
     if let free, length <= freeBytes {
@@ -137,11 +170,11 @@ final class Memtable: @unchecked Sendable {
       segments[slot] = segment
     }
     (segment + (index & (Self.segmentEntries - 1))).initialize(to: entry)
-    bytes += Int(entry.lengthAndFlag >> 1) + MemoryLayout<Entry>.size
+    bytes += entry.value.bytes.count + Self.entryBytes
     published.store(index + 1, ordering: .releasing)
   }
 
-  /// The value of a revision, or nil when the table does not have it. Any thread may call it.
+  /// The value of a revision, or nil when the table does not have it, or has it in a run. Any thread may call it.
   ///
   /// Main revisions ascend nearly without gaps, so the index is estimated by interpolation and corrected with
   /// steps that double. With one change per revision the estimate is exact.
@@ -157,7 +190,7 @@ final class Memtable: @unchecked Sendable {
       span == count ? offset : Int(Double(offset) / Double(span) * Double(count))
     probe = min(probe, count - 1)
     let guessed = entry(at: probe)
-    if guessed.revision == revision { return guessed.value }
+    if guessed.revision == revision { return guessed.isRun ? nil : guessed.value }
     // All entries below `low` are lower than the revision, all from `high` on are higher.
     var low = 0
     var high = count
@@ -186,31 +219,9 @@ final class Memtable: @unchecked Sendable {
     while low < high {
       let middle = (low + high) / 2
       let candidate = entry(at: middle)
-      if candidate.revision == revision { return candidate.value }
+      if candidate.revision == revision { return candidate.isRun ? nil : candidate.value }
       if candidate.revision < revision { low = middle + 1 } else { high = middle }
     }
     return nil
-  }
-
-  /// Visits the entries published at this moment, from `first` to `last`, both included. Returns false when
-  /// the visitor stopped.
-  func scan(
-    from first: ChangeRevision,
-    through last: ChangeRevision,
-    _ visit: RevisionVisitor
-  ) -> Bool {
-    let count = self.count
-    var low = 0
-    var high = count
-    while low < high {
-      let middle = (low + high) / 2
-      if entry(at: middle).revision < first { low = middle + 1 } else { high = middle }
-    }
-    for index in low..<count {
-      let entry = entry(at: index)
-      guard entry.revision <= last else { break }
-      guard visit(entry.revision, entry.value.tombstone, entry.value.bytes) else { return false }
-    }
-    return true
   }
 }

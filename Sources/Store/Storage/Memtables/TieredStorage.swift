@@ -35,8 +35,8 @@ import Synchronization
 ///
 /// ## What a crash leaves
 ///
-/// A job commits the revisions up to its seal and the metadata of exactly that state in one transaction. A
-/// deletion is committed only after a job that was sealed later than the `delete` call. So the durable
+/// A job commits the revisions up to its seal and the metadata of exactly that state, in one transaction or in pieces that count only
+/// together (`FlushMark`). A deletion is committed only after a job that was sealed later than the `delete` call. So the durable
 /// metadata always includes the compaction that deleted something, and a replay from the durable applied
 /// index finds everything that it can ask for. Deletions that were not committed are forgotten by a crash:
 /// whoever rebuilds the index must compact it again up to the compact revision in the metadata, and delete
@@ -81,6 +81,8 @@ package final class TieredStorage: @unchecked Sendable {
   /// Raised by each `delete`. The deletion waits for readers that began in an earlier epoch.
   let epoch = Atomic<UInt64>(1)
   let sealedByteCount = Atomic<Int>(0)
+  /// The part of that which is in memory.
+  let sealedMemoryByteCount = Atomic<Int>(0)
   let usage: Mutex<Usage>
   let inUse = Atomic<Int>(0)
   let pool: ChunkPool
@@ -147,6 +149,16 @@ package final class TieredStorage: @unchecked Sendable {
     active.append(revision, tombstone: tombstone, bytes)
   }
 
+  /// Adds tombstones above all revisions appended before. The run must not be empty, or change any more. Writer only.
+  package func append(_ run: TombstoneRun) {
+    confinement.assertOwner()
+    defer { confinement.handOver() }
+    precondition(run.count > 0, "a run without tombstones")
+    advance(to: run.first)
+    lastAppended = run.revision(at: run.count - 1)
+    active.append(run)
+  }
+
   @inline(__always)
   private func advance(to revision: ChangeRevision) {
     precondition(revision >= .first, "a revision below zero: \(revision)")
@@ -164,6 +176,14 @@ package final class TieredStorage: @unchecked Sendable {
 
   /// Bytes in memtables that are sealed and not flushed yet. Any thread.
   package var sealedBytes: Int { sealedByteCount.load(ordering: .relaxed) }
+
+  /// Bytes in all memtables, without the runs of tombstones. Only the writer may read it.
+  package var memoryBytes: Int {
+    active.bytes - active.borrowedBytes + sealedMemoryByteCount.load(ordering: .relaxed)
+  }
+
+  /// Whether the active memtable has a run of tombstones. Only the writer may read it.
+  package var hasActiveRun: Bool { active.borrowedBytes > 0 }
 
   /// Closes the active memtable and starts the next. Writer only.
   ///
@@ -195,6 +215,7 @@ package final class TieredStorage: @unchecked Sendable {
     }
     if job != nil, count > 0 {
       sealedByteCount.add(table.bytes, ordering: .relaxed)
+      sealedMemoryByteCount.add(table.bytes - table.borrowedBytes, ordering: .relaxed)
       active = next
       noteUsage { usage in
         usage.sealed += table.bytes
@@ -260,6 +281,7 @@ package final class TieredStorage: @unchecked Sendable {
       shared.ready = []
     }
     sealedByteCount.store(0, ordering: .relaxed)
+    sealedMemoryByteCount.store(0, ordering: .relaxed)
     noteUsage { $0 = Usage(flushed: base.bytesInUse) }
   }
 

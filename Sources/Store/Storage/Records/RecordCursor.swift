@@ -83,6 +83,15 @@ final class RecordCursor {
     return summary
   }
 
+  /// See `RevisionStorage.unfinishedFlush`.
+  func unfinishedFlush() throws(StorageError) -> ChangeRevision? {
+    guard let content = try content(of: NamedKey.unfinishedFlush) else { return nil }
+    guard let first = content.withUnsafeBytes(RevisionKey.revision(of:)), first.main > 0 else {
+      throw damaged("the mark of an unfinished flush is malformed")
+    }
+    return first
+  }
+
   // MARK: Revisions
 
   @inline(__always)

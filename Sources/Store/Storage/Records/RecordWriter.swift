@@ -52,6 +52,17 @@ struct RecordWriter: ~Copyable {
       }
       try value.withBytes { value throws(StorageError) in try write(named: key, value) }
     }
+    if let mark = batch.mark { try write(mark) }
+  }
+
+  mutating func write(_ mark: FlushMark) throws(StorageError) {
+    switch mark {
+    case .set(let first):
+      try RevisionKey(first).bytes().withBytes { content throws(StorageError) in
+        try write(named: NamedKey.unfinishedFlush, content)
+      }
+    case .remove: try remove(named: NamedKey.unfinishedFlush)
+    }
   }
 
   // MARK: Revisions

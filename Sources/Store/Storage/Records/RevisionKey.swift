@@ -74,6 +74,7 @@ struct RevisionKey {
 enum NamedKey {
   static let format: [UInt8] = Array("f".utf8)
   static let summary: [UInt8] = Array("s".utf8)
+  static let unfinishedFlush: [UInt8] = Array("u".utf8)
   /// The longest key of the database, in bytes.
   static let bytesMax = RevisionBatch.metadataKeyBytesMax + 1
 

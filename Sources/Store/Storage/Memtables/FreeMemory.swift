@@ -1,12 +1,17 @@
 import MartletBase
 import MartletFiles
-import MartletStorage
 
 /// The memory that this process can still allocate.
-enum FreeMemory {
+package enum FreeMemory {
+  /// What a member needs for its buffers beside its key indexes.
+  private static let reserveBytes: Int = max(32 << 20, MemoryBudget.process.scaled(256 << 20))
+
+  /// Whether the key index of a snapshot may grow further beside the member's own.
+  package static var allowsSecondIndex: Bool { bytes ?? .max >= reserveBytes }
+
   /// The lower of the machine's available memory and the remainder of the process's limit; nil if
   /// neither is known.
-  static var bytes: Int? {
+  package static var bytes: Int? {
     let used = Heap.anonymousBytes
     let allowed = MemoryBudget.process.limitBytes.map { $0 - used }
     return [allowed, amount("MemAvailable:", in: "/proc/meminfo")].compactMap(\.self).min()
