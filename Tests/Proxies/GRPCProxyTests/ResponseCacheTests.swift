@@ -82,6 +82,15 @@ import Testing
     #expect(tooLong == nil)
   }
 
+  @Test("the keys of requests count towards the bytes")
+  func longKeys() {
+    var cache = ResponseCache(entriesMax: 1000, bytesMax: 1000)
+    for number in 0..<100 {
+      cache.add(answer(), to: key(String(repeating: "k", count: 55) + "\(number)"))
+    }
+    #expect(cache.count <= 17 && cache.count > 8)
+  }
+
   @Test("what a request means")
   func effects() throws {
     let transaction = Etcdserverpb.TxnRequest(

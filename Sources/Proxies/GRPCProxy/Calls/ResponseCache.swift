@@ -11,6 +11,11 @@ struct ResponseCache {
   struct Key: Hashable {
     let request: Etcdserverpb.RangeRequest
     let identity: CallIdentity
+
+    /// The bytes that the client has chosen.
+    fileprivate var byteCount: Int {
+      request.key.count + request.rangeEnd.count + identity.byteCount
+    }
   }
 
   private struct Entry {
@@ -54,12 +59,13 @@ struct ResponseCache {
   }
 
   mutating func add(_ answer: SharedBytes, to key: Key) {
-    guard answer.count <= bytesMax / 16 else { return }
+    let cost: Int = key.byteCount + answer.count
+    guard cost <= bytesMax / 16 else { return }
     remove(key)
-    while entries.count >= entriesMax || bytes + answer.count > bytesMax { evict() }
+    while entries.count >= entriesMax || bytes + cost > bytesMax { evict() }
     turn += 1
     entries[key] = Entry(answer: answer, turn: turn)
-    bytes += answer.count
+    bytes += cost
     if key.request.rangeEnd.isEmpty {
       singles[key.request.key, default: []].insert(key)
     } else {
@@ -100,7 +106,7 @@ struct ResponseCache {
 
   private mutating func remove(_ key: Key) {
     guard let entry = entries.removeValue(forKey: key) else { return }
-    bytes -= entry.answer.count
+    bytes -= key.byteCount + entry.answer.count
     ranges.remove(key)
     singles[key.request.key]?.remove(key)
     if singles[key.request.key]?.isEmpty == true { singles[key.request.key] = nil }

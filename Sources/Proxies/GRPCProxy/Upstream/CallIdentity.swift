@@ -22,6 +22,8 @@ struct CallIdentity: Hashable {
 
   private static let traces: Set<String> = ["traceparent", "tracestate", "baggage"]
 
+  var byteCount: Int { entries.reduce(0) { $0 + $1.name.utf8.count + $1.value.utf8.count } }
+
   var metadata: [(name: String, value: String)] { entries.map { ($0.name, $0.value) } }
 
   /// Whether the proxy replaces a stream that has ended, instead of ending those of its clients. A caller that requires a
