@@ -46,14 +46,18 @@ struct DatabaseContent {
       throw MigrationError.undecodable("users", in: path)
     }
     self.auth = auth
-    var leases: [StoredLease?] = []
+    var leases: [StoredLease] = []
+    var areDecodable = true
     try export.forEachMetadata(prefix: LeaseRegistry.keyPrefix) { key, value in
-      leases.append(StoredLease(key: key.dropFirst(LeaseRegistry.keyPrefix.count), value))
+      if let lease = StoredLease(key: key.dropFirst(LeaseRegistry.keyPrefix.count), value) {
+        leases.append(lease)
+      } else {
+        areDecodable = false
+      }
     }
-    guard leases.allSatisfy({ $0 != nil }) else {
-      throw MigrationError.undecodable("a lease", in: path)
-    }
-    self.leases = leases.compactMap { $0 }.sorted { $0.number < $1.number }
+    guard areDecodable else { throw MigrationError.undecodable("a lease", in: path) }
+    leases.sort { $0.number < $1.number }
+    self.leases = leases
   }
 
   typealias Record = (key: [UInt8], value: [UInt8])

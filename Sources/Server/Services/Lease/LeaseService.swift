@@ -25,7 +25,7 @@ final class LeaseKeepingService: LeaseService, @unchecked Sendable {
   private var questions = 0
 
   private static let questionsMax = 1000
-  /// Lists of more leases than this, and leases with more keys, are answered by the reader pool.
+  /// Lists of more leases than this are answered by the reader pool.
   private static let itemsOnLoopMax = 1000
 
   init(loop: RequestLoop) {
@@ -104,7 +104,8 @@ final class LeaseKeepingService: LeaseService, @unchecked Sendable {
     var access: UserAccess?
     let stamp = loop.admit(call) { user in
       access = user
-      return !withKeys || user.isRoot || leases.forEachKey(of: lease) { user.permitsReading($0) }
+      return !withKeys || user.isRoot
+        || leases.allKeysSatisfy(of: lease) { user.permitsReading($0) }
     }
     guard let stamp else { return }
     // Clients would take a TTL of -1 as proof that the lease has ended.
@@ -113,10 +114,11 @@ final class LeaseKeepingService: LeaseService, @unchecked Sendable {
     }
     // Keys that are attached to the lease after this check are left out of the response if the user
     // may not read them.
-    let wanted = ReadRequest.leaseTimes(lease, withKeys: withKeys, access)
-    let keyCount =
-      request.view.keys ? leases.times(of: LeaseID(request.view.id), now: 0)?.keyCount ?? 0 : 0
-    answer(wanted, isLong: keyCount > Self.itemsOnLoopMax, call, stamp)
+    let query = LeaseQuery(lease: lease, withKeys: withKeys, access: access)
+    guard !loop.shared.status.needsReadConfirmation else {
+      return answerFromLeader(query, call, stamp)
+    }
+    answer(query, leases.times(of: lease, now: MonotonicTime.now.nanoseconds), call, stamp)
   }
 
   func leaseLeases(
@@ -130,12 +132,24 @@ final class LeaseKeepingService: LeaseService, @unchecked Sendable {
     }
     guard let stamp else { return }
     // The reader pool checks the permission, because that visits all leased keys.
-    answer(
-      .leaseList(restricted),
-      isLong: restricted != nil || leases.count > Self.itemsOnLoopMax,
-      call,
-      stamp
-    )
+    let list = ReadRequest.leaseList(restricted)
+    let needsConfirmation: Bool = loop.shared.status.needsReadConfirmation
+    // Without a leader the response has the leases that are known here, which is better than none.
+    if needsConfirmation, loop.shared.status.hasLeader {
+      return loop.reads.whenLinearizable(list, call, since: stamp)
+    }
+    let isLong: Bool = restricted != nil || leases.count > Self.itemsOnLoopMax
+    answer(list, isLong: isLong || needsConfirmation, call, stamp)
+  }
+
+  private func answer(
+    _ query: LeaseQuery,
+    _ times: LeaseTimes?,
+    _ call: ServerCall,
+    _ stamp: PublishedAuth.Stamp
+  ) {
+    let isLong: Bool = query.withKeys && loop.shared.hasLongKeyList(query.lease)
+    answer(.leaseTimes(query, times), isLong: isLong, call, stamp)
   }
 
   private func answer(
@@ -144,17 +158,6 @@ final class LeaseKeepingService: LeaseService, @unchecked Sendable {
     _ call: ServerCall,
     _ stamp: PublishedAuth.Stamp
   ) {
-    guard !loop.shared.status.needsReadConfirmation else {
-      if case .leaseTimes(let lease, let withKeys, let access) = request {
-        return answerFromLeader(lease, withKeys: withKeys, access, call, stamp)
-      }
-      // Without a leader the response has the leases that are known here, which is better than
-      // none.
-      guard !loop.shared.status.hasLeader else {
-        return loop.reads.whenLinearizable(request, call, since: stamp)
-      }
-      return loop.responder.answerFromPool(request, call, since: stamp)
-    }
     if isLong { return loop.responder.answerFromPool(request, call, since: stamp) }
     let shared = loop.shared
     loop.responder.answer(call, since: stamp) { (reply: inout ByteWriter) throws(StoreError) in
@@ -167,9 +170,7 @@ extension LeaseKeepingService {
   /// Asks the leader for the remaining time of the lease, which only the leader knows; the keys are known
   /// here.
   private func answerFromLeader(
-    _ lease: LeaseID,
-    withKeys: Bool,
-    _ access: UserAccess?,
+    _ query: LeaseQuery,
     _ call: ServerCall,
     _ stamp: PublishedAuth.Stamp
   ) {
@@ -178,70 +179,18 @@ extension LeaseKeepingService {
     questions += 1
     let (loop, shared, id) = (loop, loop.shared, call.id)
     Task {
-      let outcome = await shared.leaderLeases.timesFromLeader(of: lease)
+      let outcome = await shared.leaderLeases.timesFromLeader(of: query.lease)
       loop.eventLoop.execute {
         self.questions -= 1
         guard let call = loop.calls.call(id) else { return }
         switch outcome {
         case .success(let times):
-          loop.responder.answer(call, since: stamp) {
-            (reply: inout ByteWriter) throws(StoreError) in
-            shared.encode(times, of: lease, withKeys: withKeys, access, into: &reply)
-          }
+          self.answer(query, times, call, stamp)
         case .failure(let error):
           call.finish(RPCStatus(error))
         }
         loop.calls.flush()
       }
     }
-  }
-}
-
-extension MemberContext {
-  /// Writes a whole `LeaseTimeToLiveResponse`.
-  func encodeLeaseTimes(
-    _ lease: LeaseID,
-    withKeys: Bool,
-    _ access: UserAccess?,
-    into reply: inout ByteWriter
-  ) {
-    let times = leases.times(of: lease, now: MonotonicTime.now.nanoseconds)
-    encode(times, of: lease, withKeys: withKeys, access, into: &reply)
-  }
-
-  /// Writes a whole `LeaseTimeToLiveResponse` with times that are known already; nil means that there is no
-  /// such lease.
-  func encode(
-    _ times: LeaseTimes?,
-    of lease: LeaseID,
-    withKeys: Bool,
-    _ access: UserAccess?,
-    into reply: inout ByteWriter
-  ) {
-    var response = Etcdserverpb.LeaseTimeToLiveResponse()
-    response.header = responseHeader
-    response.id = lease.rawValue
-    if let times {
-      response.ttl = times.remainingSeconds
-      response.grantedTTL = times.grantedSeconds
-      if withKeys {
-        let keys = leases.keys(of: lease)
-        response.keys =
-          access.map { user in
-            keys.filter { key in key.withUnsafeBytes { user.permitsReading($0) } }
-          } ?? keys
-      }
-    } else {
-      response.ttl = -1
-    }
-    response.encode(into: &reply)
-  }
-
-  /// Writes a whole `LeaseLeasesResponse`, with the leases that expire first in front, as in etcd.
-  func encodeLeaseList(into reply: inout ByteWriter) {
-    var response = Etcdserverpb.LeaseLeasesResponse()
-    response.header = responseHeader
-    response.leases = leases.all().map { Etcdserverpb.LeaseStatus(id: $0.rawValue) }
-    response.encode(into: &reply)
   }
 }

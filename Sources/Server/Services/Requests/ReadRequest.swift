@@ -16,9 +16,8 @@ enum ReadRequest: Sendable {
   /// A txn that writes nothing.
   case txn(SharedBytes)
   case memberList
-  /// The times of a lease, and its keys if wanted: those that the user may read, or all of them while
-  /// authentication is off.
-  case leaseTimes(LeaseID, withKeys: Bool, UserAccess?)
+  /// With the times of the lease, which are nil if it does not exist.
+  case leaseTimes(LeaseQuery, LeaseTimes?)
   /// With a user who must be allowed to read all leased keys.
   case leaseList(UserAccess?)
   /// Answered by this closure, on the event loop.
@@ -41,8 +40,8 @@ enum ReadRequest: Sendable {
     switch self {
     case .memberList:
       member.encodeMemberList(into: &reply)
-    case .leaseTimes(let lease, let withKeys, let access):
-      member.encodeLeaseTimes(lease, withKeys: withKeys, access, into: &reply)
+    case .leaseTimes(let query, let times):
+      member.encode(times, for: query, into: &reply)
     case .leaseList:
       member.encodeLeaseList(into: &reply)
     case .range, .rangeStream, .txn, .onLoop:
@@ -50,11 +49,20 @@ enum ReadRequest: Sendable {
     }
   }
 
+  /// About how much memory `answer` needs, if that follows the data. Too long for an event loop.
+  func answerBytes(at member: MemberContext) -> Int {
+    switch self {
+    case .leaseTimes(let query, _) where query.withKeys: member.listedBytes(ofKeysOf: query.lease)
+    case .leaseList: member.leases.count * MemberContext.listedItemBytes
+    default: 0
+    }
+  }
+
   /// The part of the permission check that is too long for an event loop.
   func isPermitted(at member: MemberContext) -> Bool {
     guard case .leaseList(let user?) = self else { return true }
     return member.leases.all().allSatisfy { lease in
-      member.leases.forEachKey(of: lease) { user.permitsReading($0) }
+      member.leases.allKeysSatisfy(of: lease) { user.permitsReading($0) }
     }
   }
 

@@ -121,6 +121,15 @@ final class Responder: @unchecked Sendable {
       guard request.isPermitted(at: shared) else {
         return self.withPooledRead(id) { $0.finish(RPCStatus(.permissionDenied)) }
       }
+      let bytes: Int = request.answerBytes(at: shared)
+      guard MemoryBudget.process.capped(bytes) == bytes else {
+        let problem = "a list of \(bytes) bytes exceeds a quarter of the member's memory"
+        return self.withPooledRead(id) { $0.finish(.resourceExhausted("martlet: \(problem)")) }
+      }
+      guard let reservation = shared.responses.reserve(bytes) else {
+        return self.withPooledRead(id) { $0.finish(RPCStatus(.tooManyRequests)) }
+      }
+      defer { withExtendedLifetime(reservation) {} }
       var reply = ByteWriter(capacity: Self.scratchCapacity)
       request.answer(from: shared, into: &reply)
       if let stamp, shared.auth.hasOutdated(stamp) {

@@ -38,6 +38,14 @@ package final class ResponseBudget: Sendable {
     return Hold(self, bytes, turn)
   }
 
+  /// Like `hold`, for a response that is about to be made as a whole. Returns nil if it exceeds the share of a turn, and
+  /// other responses have exhausted the budget.
+  func reserve(_ bytes: Int) -> Hold? {
+    let earlier: Int = bytesHeld.wrappingAdd(bytes, ordering: .relaxed).oldValue
+    let hold = Hold(self, bytes, nil)
+    return bytes <= ResponseScheduler.responseBytes || earlier < bytesMax ? hold : nil
+  }
+
   final class Hold: Sendable {
     private let budget: ResponseBudget
     private let bytes: Int
