@@ -74,20 +74,6 @@ enum GatewayResponse {
     )
   }
 
-  /// A line with one message of a stream. Throws when the bytes are not a message of that type.
-  static func line(
-    _ descriptor: MessageDescriptor,
-    _ message: [UInt8]
-  ) throws(DecodeError) -> [UInt8] {
-    var writer = ByteWriter(capacity: message.count * 2 + 64)
-    writer.append(text: #"{"result":"#)
-    try message.withUnsafeBufferPointer { bytes throws(DecodeError) in
-      try Transcoder.appendJSON(descriptor, of: UnsafeRawBufferPointer(bytes), to: &writer)
-    }
-    writer.append(text: "}\n")
-    return [UInt8](writer.bytes)
-  }
-
   /// The last line of a stream that failed. `code` is what newer releases call `grpc_code`.
   static func errorLine(_ status: RPCStatus) -> [UInt8] {
     let httpCode = HTTPStatus.status(of: status.code)

@@ -30,15 +30,12 @@ final class GatewayStream: Sendable {
   /// Waits for the first message, because the HTTP status depends on whether there is one.
   func response() async -> HTTPResponse {
     do {
-      var iterator = responses.makeAsyncIterator()
-      guard let first = try await iterator.next(isolation: nil) else {
-        return GatewayResponse.stream(.bytes([]))
-      }
-      let line = try GatewayResponse.line(descriptor, first.bytes)
+      var lines = StreamLines(responses, of: descriptor)
+      guard let first = try await lines.next() else { return GatewayResponse.stream(.bytes([])) }
       return GatewayResponse.stream(
-        .stream { writer in
-          try await writer.write(line)
-          try await self.writeRest(to: writer)
+        .stream { [lines] writer in
+          try await writer.write(first)
+          try await self.write(lines, to: writer)
         }
       )
     } catch {
@@ -46,19 +43,22 @@ final class GatewayStream: Sendable {
     }
   }
 
-  /// Throws only what the writer throws, which means that the client is gone.
-  private func writeRest(to writer: any HTTPBodyWriter) async throws {
-    var iterator = responses.makeAsyncIterator()
+  /// Throws when the client is gone, and to break the response off when the call has failed within a line.
+  private func write(_ lines: StreamLines, to writer: any HTTPBodyWriter) async throws {
+    defer { withExtendedLifetime(self) {} }
+    var lines = lines
     while true {
-      let line: [UInt8]
+      let text: [UInt8]?
       do {
-        guard let message = try await iterator.next(isolation: nil) else { return }
-        try Task.checkCancellation()
-        line = try GatewayResponse.line(descriptor, message.bytes)
+        text = try await lines.next()
       } catch {
-        return try await writer.write(GatewayResponse.errorLine(JSONGatewayHandler.status(error)))
+        let line: [UInt8] = GatewayResponse.errorLine(JSONGatewayHandler.status(error))
+        guard lines.isWithinLine else { return try await writer.write(line) }
+        try await writer.write([UInt8(ascii: "\n")] + line)
+        throw error
       }
-      try await writer.write(line)
+      guard let text else { return }
+      if !text.isEmpty { try await writer.write(text) }
     }
   }
 }

@@ -136,7 +136,8 @@ package final class JSONGatewayHandler: Sendable {
       if method.isClientStreaming {
         let call: StreamingCall<RawMessage, RawMessage> = try await client.bidirectional(
           path,
-          options: options
+          options: options,
+          division: .arrivals
         )
         responses = call.responses
         sender = Self.send(first, then: messages, on: call)
@@ -144,7 +145,8 @@ package final class JSONGatewayHandler: Sendable {
         responses = try await client.serverStreaming(
           path,
           RawMessage(first ?? []),
-          options: options
+          options: options,
+          division: .arrivals
         )
         sender = nil
       }

@@ -7,7 +7,7 @@ package import MartletProto
 ///
 /// The message must be as encoders write it: with the fields in the order of their numbers, and each one only
 /// once unless it is repeated. Anything else is an error. Takes time linear in the message.
-package struct JSONPieceWriter {
+package struct JSONPieceWriter: Sendable {
   /// The next part of the message. Ends are counted from its beginning, in bytes.
   private enum Content {
     /// A field of the innermost message, or that message's end.

@@ -56,7 +56,7 @@ extension RPCClient {
     _ request: Request,
     options: CallOptions = CallOptions()
   ) async throws(RPCError) -> ArrivingMessage {
-    let (starter, call) = makeCall(options, takesParts: true)
+    let (starter, call) = makeCall(options, division: .parts)
     let message = Self.encode(request)
     let first = try await call.next { starter.start(call, path, options, only: message) }
     return try ArrivingMessage(CallOwner(call), first)

@@ -14,9 +14,7 @@ package final class ClientCall: @unchecked Sendable {
   package let caller: CallerIdentity
   private let options: CallOptions
   private let inputBufferedBytesMax: Int
-  /// Whether the response's data is received as it arrives, not divided into messages. Only for calls that the process
-  /// makes to itself.
-  package let takesParts: Bool
+  private let division: ResponseDivision
   /// Where requests go; nil before the call has begun and after it has ended.
   private var output: (any RequestOutput)?
   private var wasSent = false
@@ -39,23 +37,25 @@ package final class ClientCall: @unchecked Sendable {
   private var writers: [CheckedContinuation<Void, Never>] = []
   private var timer: Scheduled<Void>?
 
-  /// With `takesParts`, the response is returned in parts, see `partBytes`.
   init(
     _ starter: any CallStarter,
     _ options: CallOptions,
     as caller: CallerIdentity,
-    takesParts: Bool
+    division: ResponseDivision
   ) {
     eventLoop = starter.eventLoop
     inputBufferedBytesMax = starter.inputBufferedBytesMax
     self.options = options
     self.caller = caller
-    self.takesParts = takesParts
+    self.division = division
   }
 
   deinit { caller.relayed?.add(-relayedBytes) }
 
-  /// The least length, in bytes, of the parts that `next` returns if the call takes parts. A shorter one is
+  /// Whether the response's data is received as it arrives, not divided into messages.
+  package var takesParts: Bool { division != .messages }
+
+  /// The least length, in bytes, of the parts that `next` returns with `ResponseDivision.parts`. A shorter one is
   /// the last, and the call has ended well.
   var partBytes: Int { inputBufferedBytesMax }
 
@@ -289,7 +289,7 @@ package final class ClientCall: @unchecked Sendable {
       guard inbox.count <= 1 else { return .failure(.extraResponse) }
       return .success(inbox.first)
     }
-    if takesParts, inboxBytes < partBytes {
+    if division == .parts, inboxBytes < partBytes {
       // The rest of a response is returned only when the call has ended well; that of a failed call is
       // useless.
       guard let end else { return nil }

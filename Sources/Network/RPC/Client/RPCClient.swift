@@ -114,9 +114,10 @@ package final class RPCClient: Sendable {
   package func serverStreaming<Request: Message, Response: Message>(
     _ path: MethodPath,
     _ request: Request,
-    options: CallOptions = CallOptions()
+    options: CallOptions = CallOptions(),
+    division: ResponseDivision = .messages
   ) async throws(RPCError) -> ResponseStream<Response> {
-    let (starter, call) = makeCall(options)
+    let (starter, call) = makeCall(options, division: division)
     let message = Self.encode(request)
     starter.eventLoop.execute { starter.start(call, path, options, only: message) }
     return ResponseStream(owner: CallOwner(call))
@@ -127,9 +128,10 @@ package final class RPCClient: Sendable {
     _ path: MethodPath,
     request: Request.Type = Request.self,
     response: Response.Type = Response.self,
-    options: CallOptions = CallOptions()
+    options: CallOptions = CallOptions(),
+    division: ResponseDivision = .messages
   ) async throws(RPCError) -> StreamingCall<Request, Response> {
-    let (starter, call) = makeCall(options)
+    let (starter, call) = makeCall(options, division: division)
     starter.eventLoop.execute { starter.start(call, path, options) }
     return StreamingCall(owner: CallOwner(call))
   }
@@ -144,14 +146,14 @@ package final class RPCClient: Sendable {
   /// A call, and where it is to begin.
   func makeCall(
     _ options: CallOptions,
-    takesParts: Bool = false
+    division: ResponseDivision = .messages
   ) -> (any CallStarter, ClientCall) {
     let (starter, caller): (any CallStarter, CallerIdentity) =
       switch target {
       case .connection(let core): (core, CallerIdentity())
       case .process(let server, let caller): (server.localCallStarter, caller)
       }
-    return (starter, ClientCall(starter, options, as: caller, takesParts: takesParts))
+    return (starter, ClientCall(starter, options, as: caller, division: division))
   }
 
   static func encode(_ message: some Message) -> SharedBytes {

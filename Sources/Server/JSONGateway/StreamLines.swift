@@ -1,0 +1,49 @@
+import MartletBase
+import MartletJSON
+import MartletProto
+import MartletRPC
+
+/// The responses of a streaming call as lines of JSON, of which a long one is made in pieces.
+struct StreamLines: Sendable {
+  /// A shorter message is written at once, because some clients take each chunk of the body for a message.
+  private static let wholeBytesMax: Int = max(MemoryBudget.process.scaled(16 << 20), 4 << 20)
+
+  private let descriptor: MessageDescriptor
+  private var messages: ArrivingStream
+  /// Converts the current long message; nil between lines.
+  private var converter: JSONPieceWriter?
+
+  init(_ responses: ResponseStream<RawMessage>, of descriptor: MessageDescriptor) {
+    self.descriptor = descriptor
+    // The services limit the messages of other streams, and do not always write their fields in order.
+    let isWatch: Bool = descriptor.name == Etcdserverpb.WatchResponse.messageName
+    messages = ArrivingStream(responses, wholeBytesMax: isWatch ? Self.wholeBytesMax : .max)
+  }
+
+  /// Whether the last line is incomplete.
+  var isWithinLine: Bool { converter != nil }
+
+  /// The next line, or a piece of one, which may be empty. Returns nil at the end. Throws `RPCError` or `DecodeError`.
+  mutating func next() async throws -> [UInt8]? {
+    guard let piece = try await messages.next() else { return nil }
+    try Task.checkCancellation()
+    var writer = ByteWriter()
+    switch piece {
+    case .message(let message):
+      _ = writer.reserve(message.count * 2 + 64)
+      writer.append(text: #"{"result":"#)
+      try message.withUnsafeBytes { try Transcoder.appendJSON(descriptor, of: $0, to: &writer) }
+      writer.append(text: "}\n")
+    case .beginning(let length):
+      converter = JSONPieceWriter(descriptor, length: length)
+      writer.append(text: #"{"result":"#)
+    case .part(let part, let isLast):
+      try converter?.append(part, to: &writer)
+      guard isLast else { break }
+      guard converter?.isComplete == true else { throw DecodeError.malformed }
+      converter = nil
+      writer.append(text: "}\n")
+    }
+    return [UInt8](writer.bytes)
+  }
+}
