@@ -126,6 +126,7 @@ final class EventHub: Sendable {
     while !Task.isCancelled {
       do {
         let call = try await calls.watch(from: next)
+        var assembler = RevisionAssembler(calls.layout)
         for try await response in call.responses {
           guard let hub = hub(), !Task.isCancelled else { return }
           if response.canceled {
@@ -134,9 +135,9 @@ final class EventHub: Sendable {
             hub.endWatchersForGap(at: next - 1)
             break
           }
-          if let last = response.events.last?.kv?.modRevision {
-            hub.take(response.events)
-            next = last + 1
+          for revision in assembler.take(response) {
+            hub.take(revision)
+            next = revision.index + 1
           }
         }
       } catch {
@@ -151,13 +152,13 @@ final class EventHub: Sendable {
     }
   }
 
-  private func take(_ changes: [Mvccpb.Event]) {
-    let events = calls.layout.events(in: changes)
+  private func take(_ revision: RevisionAssembler.Revision) {
+    guard let events = revision.events else { return endWatchersForGap(at: revision.index) }
     state.withLock { state in
       // A cancelled watch may still deliver events that its successor also delivers.
-      let known = state.history.lastIndex
-      for event in events where event.event.index > known { state.tell(event) }
-      state.history.reach(changes.last?.kv?.modRevision ?? 0)
+      guard revision.index > state.history.lastIndex else { return }
+      for event in events { state.tell(event) }
+      state.history.reach(revision.index)
     }
   }
 
@@ -184,7 +185,9 @@ extension EventHub.State {
     }
     if event.event.action == .expire { expirationCount += 1 }
     let node = event.event.node.path
-    for path in [node] + event.removed { tell(event, at: path) { _ in true } }
+    let removed: [NodePath] =
+      event.removed ?? watchers.keys.filter { $0 != node && node.contains($0) }
+    for path in [node] + removed { tell(event, at: path) { _ in true } }
     for ancestor in [.root] + node.ancestors where !ancestor.hides(node) {
       tell(event, at: ancestor, if: \.isRecursive)
     }

@@ -136,34 +136,33 @@ struct KeysEndpoint: Sendable {
       counts.noteFailure(of: request, error)
       throw error
     }
-    let text = await text(of: event, leavesOutNodes: request.leavesOutNodes)
     record?.revision = event.index
+    if let share = event.share {
+      let listing = ListingWriter(event.node)
+      // Too much work for an event loop.
+      let length: Int = await withTaskExecutorPreference(globalConcurrentExecutor) {
+        listing.length
+      }
+      record?.bytesOut = length
+      return response(event, Self.body(listing, share))
+    }
+    let text: [UInt8] = event.json(leavesOutNodes: request.leavesOutNodes)
     record?.bytesOut = text.count
     if request.method == .post {
       event.node.path.bytes.withUnsafeBytes { record?.addAttribute("created_key", .text($0)) }
     }
-    return response(event, event.share.map { Self.body(text, $0) } ?? .bytes(text))
+    return response(event, .bytes(text))
   }
 
-  private func text(of event: KeysEvent, leavesOutNodes: Bool) async -> [UInt8] {
-    guard event.share != nil else { return event.json(leavesOutNodes: leavesOutNodes) }
-    // Too much work for an event loop.
-    return await withTaskExecutorPreference(globalConcurrentExecutor) {
-      event.json(leavesOutNodes: leavesOutNodes)
-    }
-  }
-
-  /// Streams a long body in pieces, and holds its share of the memory budget until all are written.
-  private static func body(_ text: [UInt8], _ share: ListBudget.Share) -> HTTPResponse.Body {
+  /// Streams a long listing, and holds its share of the memory budget until all of it is written.
+  private static func body(_ listing: ListingWriter, _ share: ListBudget.Share) -> HTTPResponse.Body
+  {
     .stream { writer in
-      for start in stride(from: 0, to: text.count, by: pieceBytes) {
-        try await writer.write(Array(text[start..<min(start + pieceBytes, text.count)]))
-      }
+      var listing = listing
+      while let piece = listing.next() { try await writer.write(piece) }
       withExtendedLifetime(share) {}
     }
   }
-
-  private static let pieceBytes = 128 << 10
 
   /// The response head is sent at once, and the body when there is an event.
   private func watch(

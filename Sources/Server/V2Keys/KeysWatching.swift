@@ -36,21 +36,26 @@ extension EventHub {
   ) async throws(KeysError) -> Int64? {
     var next = first
     var isCompacted = false
+    await calls.historyReads.enter()
+    defer { calls.historyReads.leave() }
     do throws(RPCError) {
       let call = try await calls.watch(from: first)
       // The progress response arrives after all existing events.
       call.post(Etcdserverpb.WatchRequest(requestUnion: .progressRequest(.init())))
       var responses = call.responses.makeAsyncIterator()
+      var assembler = RevisionAssembler(calls.layout)
       reading: while let response = try await responses.next(isolation: nil) {
         isCompacted = response.compactRevision > 0
         if response.canceled { break }
         if response.created { continue }
         if response.events.isEmpty { return max(first, (response.header?.revision ?? 0) + 1) }
-        for event in calls.layout.events(in: response.events)
-        where event.concerns(watcher.path, isRecursive: watcher.isRecursive) {
-          guard event.isComplete else { break reading }
-          if !watcher.take(event.json) { return nil }
-          next = event.event.index + 1
+        for revision in assembler.take(response) {
+          guard let events = revision.events else { break reading }
+          for event in events where event.concerns(watcher.path, isRecursive: watcher.isRecursive) {
+            guard event.isComplete else { break reading }
+            if !watcher.take(event.json) { return nil }
+            next = event.event.index + 1
+          }
         }
       }
     } catch {

@@ -55,6 +55,16 @@ struct Node: Sendable {
   var createdIndex: Int64
 
   func append(to writer: inout ByteWriter, now: Int64) {
+    appendBeginning(to: &writer, now: now)
+    for (index, child) in children.enumerated() {
+      if index > 0 { writer.append(byte: UInt8(ascii: ",")) }
+      child.append(to: &writer, now: now)
+    }
+    appendEnd(to: &writer)
+  }
+
+  /// Writes the JSON before the first child.
+  func appendBeginning(to writer: inout ByteWriter, now: Int64) {
     writer.append(byte: UInt8(ascii: "{"))
     if !path.isRoot {
       writer.append(text: #""key":"#)
@@ -68,14 +78,12 @@ struct Node: Sendable {
     }
     if isDirectory { writer.append(text: #""dir":true,"#) }
     if expiration != 0 { appendExpiration(to: &writer, now: now) }
-    if !children.isEmpty {
-      writer.append(text: #""nodes":["#)
-      for (index, child) in children.enumerated() {
-        if index > 0 { writer.append(byte: UInt8(ascii: ",")) }
-        child.append(to: &writer, now: now)
-      }
-      writer.append(text: "],")
-    }
+    if !children.isEmpty { writer.append(text: #""nodes":["#) }
+  }
+
+  /// Writes the JSON after the last child. Without children, `writer` must still have the node's beginning.
+  func appendEnd(to writer: inout ByteWriter) {
+    if !children.isEmpty { writer.append(text: "],") }
     if modifiedIndex != 0 {
       writer.append(text: #""modifiedIndex":"#)
       writer.append(decimal: modifiedIndex)

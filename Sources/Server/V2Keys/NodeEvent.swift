@@ -3,8 +3,8 @@ import MartletProto
 /// An event as watchers get it.
 struct NodeEvent: Sendable {
   let event: KeysEvent
-  /// The nodes that were in a directory which this event removed.
-  var removed: [NodePath]
+  /// The nodes that were in a directory which this event removed; nil if they were too many to list.
+  var removed: [NodePath]?
   /// The event as a line of JSON.
   let json: [UInt8]
   /// False when the previous state of the node is compacted. Such an event must not reach a client.
@@ -27,18 +27,6 @@ struct NodeEvent: Sendable {
 }
 
 extension KeyLayout {
-  /// The events of a watch's answer, revision by revision.
-  func events(in changes: [Mvccpb.Event]) -> [NodeEvent] {
-    var events: [NodeEvent] = []
-    var rest = changes[...]
-    while let revision = rest.first?.kv?.modRevision {
-      let same = rest.prefix { $0.kv?.modRevision == revision }
-      rest = rest.dropFirst(same.count)
-      events += self.events(at: revision, same)
-    }
-    return events
-  }
-
   /// Converts one revision's changes to watcher events: one for each request of the v2 API, and
   /// none for changes that watchers cannot see.
   func events(at revision: Int64, _ changes: some Sequence<Mvccpb.Event>) -> [NodeEvent] {

@@ -10,6 +10,7 @@ final class StoreCalls: Sendable {
   let lists = ListBudget()
   let fileReads = ReadQueue()
   let listReads = ReadQueue()
+  let historyReads = ReadQueue()
   let expirations = ExpirationSchedule()
   /// Calls the member's services as root: what the user may do was looked at before.
   let client: RPCClient
@@ -66,7 +67,8 @@ final class StoreCalls: Sendable {
     _ = try? await LeaseClient(client).leaseRevoke(Etcdserverpb.LeaseRevokeRequest(id: id))
   }
 
-  /// Everything that happens to nodes from a revision on; from now on when it is 0.
+  /// Everything that happens to nodes from a revision on; from now on when it is 0. The responses need a
+  /// `RevisionAssembler`.
   func watch(
     from revision: Int64
   ) async throws(RPCError) -> StreamingCall<Etcdserverpb.WatchRequest, Etcdserverpb.WatchResponse> {
@@ -79,7 +81,8 @@ final class StoreCalls: Sendable {
             key: span.key,
             rangeEnd: span.end,
             startRevision: revision,
-            prevKV: true
+            prevKV: true,
+            fragment: true
           )
         )
       )
