@@ -4,9 +4,6 @@ import Synchronization
 
 // The events from the history.
 extension Store {
-  /// A scan loads previous pairs up to about this size, in bytes. No stream takes more at once.
-  private static let loadedBytesMax: Int = max(MemoryBudget.process.scaled(4 << 20), 1 << 20)
-
   /// The next events from a revision on, as many as the bounds of `EventScan` allow. Compaction
   /// waits meanwhile. Any thread, with a reader of its own.
   package func run(_ scan: EventScan, reader: StoreReader) -> EventScan.Outcome {
@@ -111,13 +108,15 @@ extension Store {
     var frames: [EventFrame] = []
     block.forEachFrame { frames.append($0) }
     defer { withExtendedLifetime(block) {} }
+    // About what a stream takes at once. Further pairs would be loaded again by the next scan.
+    let bytesMax: Int = 2 * max(scan.bytesMax, 1)
     var lengths: [Int] = []
     var loadedBytes: Int = 0
     /// Where the revision of the current event begins.
     var start: (position: Int, bytes: Int) = (0, 0)
     for (position, frame) in frames.enumerated() {
       if frame.main != frames[start.position].main {
-        guard loadedBytes < Self.loadedBytesMax else {
+        guard loadedBytes < bytesMax else {
           return .events(block.prefix(position, before: frame.main))
         }
         start = (position, loadedBytes)
@@ -126,8 +125,10 @@ extension Store {
         return end(block, beforeLarge: frame.main, at: start.position, scan)
       }
       if position == lengths.count {
-        // The batches grow, because the pairs' sizes are not known before.
-        let count: Int = min(max(3 * position, 8), PairLoader.batchPairsMax)
+        // The sizes of the pairs so far are the only estimate, so the first batch is small.
+        let meanBytes: Int = position == 0 ? bytesMax : loadedBytes / position + 1
+        let expected: Int = (bytesMax - loadedBytes % bytesMax) / meanBytes + 1
+        let count: Int = min(expected, 16 * (position + 1), PairLoader.batchPairsMax)
         lengths += loadPreviousPairs(of: frames[position...].prefix(count), reader)
       }
       loadedBytes += lengths[position]
