@@ -6,6 +6,7 @@ import MartletProto
 import MartletRPC
 import MartletRPCServer
 import MartletReplica
+import MartletStorage
 import MartletThreads
 import NIOCore
 
@@ -122,8 +123,8 @@ final class Responder: @unchecked Sendable {
         return self.withPooledRead(id) { $0.finish(RPCStatus(.permissionDenied)) }
       }
       let bytes: Int = request.answerBytes(at: shared)
-      guard MemoryBudget.process.capped(bytes) == bytes else {
-        let problem = "a list of \(bytes) bytes exceeds a quarter of the member's memory"
+      guard Self.hasMemory(for: bytes) else {
+        let problem = "the member has too little free memory for a list of \(bytes) bytes"
         return self.withPooledRead(id) { $0.finish(.resourceExhausted("martlet: \(problem)")) }
       }
       guard let reservation = shared.responses.reserve(bytes) else {
@@ -142,6 +143,15 @@ final class Responder: @unchecked Sendable {
     if !submitted {
       withPooledRead(id) { $0.finish(RPCStatus(.serverStopped)) }
     }
+  }
+
+  /// Whether a response that is made as a whole would leave half of the free memory.
+  private static func hasMemory(for bytes: Int) -> Bool {
+    guard bytes > ResponseScheduler.responseBytes, let limit = MemoryBudget.process.limitBytes
+    else {
+      return true
+    }
+    return bytes <= (limit - Heap.anonymousBytes) / 2
   }
 
   /// Makes the flag that is set when the call of a read in the reader pool is cancelled.
