@@ -1,4 +1,5 @@
 import Logging
+import MartletBase
 import MartletProto
 import MartletRPC
 import MartletRPCServer
@@ -114,7 +115,8 @@ extension ProxyConfiguration {
 
   var client: RPCClientConfiguration {
     var client = RPCClientConfiguration()
-    client.messageBytesMax = receiveBytesMax
+    // A response is held twice while it is relayed.
+    client.messageBytesMax = min(receiveBytesMax, (MemoryBudget.process.limitBytes ?? .max) / 3)
     client.connectTimeout = connectTimeout
     // Other endpoints are tried meanwhile, so a busy member may take longer.
     client.handshakeTimeout = connectTimeout * 4
