@@ -52,8 +52,19 @@ extension Assessment {
       "leader_priority": .integer(report.leaderPriority),
       "data_dir": text(report.dataDirectory), "certificates": .array(report.certificates.map(json)),
       "backup": report.backup.map { json($0) }, "operations": .array(report.operations.map(json)),
-      "memory": report.memory.map { json($0) },
+      "memory": report.memory.map { json($0) }, "space": report.space.map { json($0) },
       "recent_crashes": report.memory.map { _ in .integer(report.recentCrashes) },
+    ]
+  }
+
+  private static func json(_ space: Martletpb.SpaceReport) -> JSONValue {
+    [
+      "live_bytes": .integer(space.liveBytes), "history_bytes": .integer(space.historyBytes),
+      "live_memory_bytes": .integer(space.liveMemoryBytes),
+      "history_memory_bytes": .integer(space.historyMemoryBytes),
+      "memory_bytes_used": .integer(space.memoryBytesUsed),
+      "memory_bytes_max": space.memoryBytesMax > 0 ? .integer(space.memoryBytesMax) : nil,
+      "is_memory_full": .bool(space.isMemoryFull),
     ]
   }
 

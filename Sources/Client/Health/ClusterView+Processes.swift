@@ -15,19 +15,25 @@ extension ClusterView {
     guard let memory = member.report?.memory, memory.limitBytes > 0 else { return [] }
     var problems: [Problem] = []
     let raise = Remedy.restart("If you can, give \(member.label) more memory, and restart it.")
-    let percent: Int128 =
-      (Int128(memory.keyIndexBytes) + Int128(memory.leaseBytes)) * 100 / Int128(memory.limitBytes)
-    if percent >= Self.dataMemoryPercentMax {
-      let summary = "keys and leases take \(percent) % of the memory limit of \(member.label)"
-      let cause =
-        "key index: \(ByteCount.text(memory.keyIndexBytes)), leases: \(ByteCount.text(memory.leaseBytes)), limit: \(ByteCount.text(memory.limitBytes))"
-      let remedies: [Remedy] = [
-        raise, .init("Find the prefixes with the most keys:", "martletctl usage"),
-        .init(
-          "Delete keys in batches of a few thousand, because a request needs memory for each key that it deletes. Then compact the history. New keys reuse the memory, and the next start returns it."
-        ),
-      ]
-      problems.append(Problem(.memoryLow, .warning, summary, cause: cause, remedies))
+    let space: Martletpb.SpaceReport? = member.report?.space
+    let used: Int128 =
+      space.map { Int128($0.memoryBytesUsed) }
+      ?? Int128(memory.keyIndexBytes) + Int128(memory.leaseBytes)
+    let percent: Int128 = used * 100 / Int128(memory.limitBytes)
+    if percent >= Self.dataMemoryPercentMax || space?.isMemoryFull == true {
+      let summary: String =
+        space?.isMemoryFull == true
+        ? "keys and leases fill the memory of \(member.label), which rejects writes"
+        : "keys and leases take \(percent) % of the memory limit of \(member.label)"
+      let sizes: String =
+        space.map {
+          "live: \(ByteCount.text($0.liveMemoryBytes)), history: \(ByteCount.text($0.historyMemoryBytes)), allowed: \(ByteCount.text($0.memoryBytesMax))"
+        }
+        ?? "key index: \(ByteCount.text(memory.keyIndexBytes)), leases: \(ByteCount.text(memory.leaseBytes))"
+      let cause = "\(sizes), limit: \(ByteCount.text(memory.limitBytes))"
+      problems.append(
+        Problem(.memoryLow, .warning, summary, cause: cause, memorySteps(for: member))
+      )
     }
     if memory.closedConnections > 0 {
       let summary =

@@ -15,10 +15,12 @@ extension ClusterView {
     var problems = agreementProblems
     let disarm = "martletctl alarm disarm"
     if let names = names(with: .nospace) {
-      let steps = spaceSteps + [.init("Then disarm the alarm if it is still raised:", disarm)]
-      problems.append(
-        Problem(.alarmNoSpace, .critical, "the NOSPACE alarm is raised for \(names)", steps)
-      )
+      let short: MemberHealth? = voters.first { $0.report?.space?.isMemoryFull == true }
+      let cause: String = short.map { "keys and leases fill the memory of \($0.label)" } ?? ""
+      var steps: [Remedy] = short.map(memorySteps) ?? quotaSteps(for: fullest?.report)
+      steps.append(.init("Then disarm the alarm if it is still raised:", disarm))
+      let summary = "the NOSPACE alarm is raised for \(names)"
+      problems.append(Problem(.alarmNoSpace, .critical, summary, cause: cause, steps))
     }
     return problems
   }
@@ -39,7 +41,7 @@ extension ClusterView {
       let store = isAll ? "the store" : "the store of \(Wording.list(full.map(\.label)))"
       let effect = percent >= 100 ? " and rejects writes" : ""
       let summary = "\(store) uses \(percent) % of its quota\(effect)"
-      problems.append(Problem(.quotaLow, .warning, summary, spaceSteps))
+      problems.append(Problem(.quotaLow, .warning, summary, quotaSteps(for: fullest?.report)))
     }
     return problems + diskSpaceProblems
   }
@@ -60,26 +62,10 @@ extension ClusterView {
     return problems
   }
 
-  private var spaceSteps: [Remedy] {
-    var steps: [Remedy] = [
-      .init(
-        "Discard the history, which includes deleted keys, unless you have just done so:",
-        "martletctl compaction \(revision)"
-      ),
-      .init("Find the largest prefixes. If you delete keys, compact again:", "martletctl usage"),
-    ]
-    // Martlet's quota does not count the free pages of the file.
-    if server == .etcd { steps.append(.init("Shrink the files:", "martletctl defrag --cluster")) }
-    let compacts = server != .martlet || observer?.report?.autoCompactionMode.isEmpty == false
-    if hasSettings, members.allSatisfy({ $0.report == nil || $0.follows("quota-backend-bytes") }) {
-      let raise = "If that is not enough, run `martletctl setting set quota-backend-bytes SIZE`"
-      let mode = compacts ? "" : ", or `martletctl setting set auto-compaction-mode space`"
-      return steps + [.init("\(raise)\(mode).")]
-    }
-    let flags = compacts ? "" : ", or with --auto-compaction-mode space"
-    let restart =
-      "If that is not enough, restart each affected member with a larger --quota-backend-bytes"
-    return steps + [.restart("\(restart)\(flags).")]
+  /// The member with the largest share of its quota in use, if that is worth a warning.
+  private var fullest: MemberHealth? {
+    members.filter { $0.quotaPercent ?? 0 >= Self.quotaPercentMax }
+      .max { $0.quotaPercent ?? 0 < $1.quotaPercent ?? 0 }
   }
 
   // MARK: Certificates and clocks

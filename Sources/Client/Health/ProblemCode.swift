@@ -142,7 +142,7 @@ package enum ProblemCode: String, CaseIterable, Sendable {
 
   /// The NOSPACE alarm is raised.
   /// - Risk: Writes that need space are rejected.
-  /// - Remedy: [Free space](space.md) or raise the quota, and disarm the alarm if it remains.
+  /// - Remedy: [Free space or memory](space.md), or raise the limit, and disarm the alarm if it remains.
   case alarmNoSpace = "alarm-nospace"
   /// The store uses at least 80 % of its quota.
   /// - Risk: Writes are rejected at 100 %.
@@ -160,9 +160,9 @@ package enum ProblemCode: String, CaseIterable, Sendable {
   /// - Risk: The member acknowledges no writes.
   /// - Remedy: Free space or repair the disk. Replace the member if the disk is lost.
   case diskFailing = "disk-failing"
-  /// The key index and the leases take at least 40 % of a member's memory limit.
-  /// - Risk: They cannot be evicted. If they keep growing, the kernel kills all members at about the same time.
-  /// - Remedy: [Add memory](troubleshooting.md#memory), or delete keys in small batches and compact.
+  /// Keys, leases and the history that is not compacted as needed take at least 40 % of a member's memory limit.
+  /// - Risk: They cannot be evicted. If they keep growing, [writes are rejected](space.md#memory).
+  /// - Remedy: Compact the history, delete keys, or [add memory](troubleshooting.md#memory).
   case memoryLow = "memory-low"
   /// A member has closed client connections to stay within its memory limit.
   /// - Risk: The calls of those clients have failed.

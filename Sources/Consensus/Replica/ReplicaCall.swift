@@ -63,7 +63,7 @@ extension ReplicaCall {
   package static func memory() -> Self where Response == Martletpb.MemoryReport {
     Self {
       Martletpb.MemoryReport(
-        keyIndexBytes: Int64($0.store.indexMemoryBytes),
+        keyIndexBytes: Int64($0.store.account.indexBytesReserved),
         memtableBytes: Int64($0.store.unflushedBytes),
         logBytes: Int64($0.logPayloadBytes)
       )

@@ -4,11 +4,13 @@ import MartletRaft
 extension ReplicaConfiguration {
   /// Smaller memtables would be flushed for each large value.
   package static let memtableBytesMin = 1 << 20
+  static let storageBacklogBytesDefault: Int = 256 << 20
 
   /// Shrinks every limit on memory to its share of the budget.
   package mutating func fit(to budget: MemoryBudget) {
     memtableBytesMax = max(budget.scaled(memtableBytesMax), Self.memtableBytesMin)
     storageBacklogBytesMax = budget.scaled(storageBacklogBytesMax)
+    dataMemory = MemoryAllowance(budget)
     unappliedBytesMax = budget.scaled(unappliedBytesMax)
     heldProposalBytesMax = budget.scaled(heldProposalBytesMax)
     urgentBytesReserved = budget.scaled(urgentBytesReserved)

@@ -53,7 +53,7 @@ package struct ReplicaConfiguration: Sendable {
   package var patienceTicks = 70
 
   /// Applying waits for the flusher when memtables hold this many bytes together.
-  package var storageBacklogBytesMax = 256 << 20
+  package var storageBacklogBytesMax = Self.storageBacklogBytesDefault
 
   /// Proposals are refused while this many bytes of committed entries wait to be applied.
   package var unappliedBytesMax = 128 << 20
@@ -109,6 +109,8 @@ package struct ReplicaConfiguration: Sendable {
 
   /// The mode of automatic compaction; nil when it is disabled.
   package var compaction: CompactionPolicy.Mode?
+  /// Nil when the memory of keys and leases has no limit.
+  package var dataMemory: MemoryAllowance?
 
   package init(
     memberID: MemberID,

@@ -68,6 +68,7 @@ package final class ReplicaMachine {
   let soleVoterIndex: LogIndex
   var preference: LeaderPreference
   var compactions = PendingCompactions()
+  var space = SpaceState()
   /// Nil when automatic compaction is disabled.
   var compactionPolicy: CompactionPolicy?
   /// See `followSettings`, and the version of the settings at its last call.

@@ -9,7 +9,7 @@ import MartletRPCServer
 import MartletReplica
 
 extension LocalMember {
-  /// Why this learner must not become a voter with its quota; nil if it may.
+  /// Why this learner must not become a voter with its quota or its memory; nil if it may.
   func quotaObjection(_ configuration: ServerConfiguration) async -> String? {
     let leader = try? await peers.call(status.current.leader, timeout: .seconds(10)) {
       (peer, options) async throws(RPCError) in
@@ -17,6 +17,9 @@ extension LocalMember {
     }
     guard let leader, let bytesUsed = await replica.call(.bytesUsed()) else {
       return "asking the leader for its quota"
+    }
+    if leader.space?.isMemoryFull != true, await replica.call(.isMemoryFull()) == true {
+      return "this member's memory is too small for the cluster's data; see `martletctl status`"
     }
     let rules: SpaceRules = EffectiveSettings(configuration, status.settings).space
     let quotaBytes: Int? = leader.quotaBytes > 0 ? Int(leader.quotaBytes) : nil

@@ -78,6 +78,7 @@ package final class RunningMember: Sendable {
       if !status.role.mayPropose { rules.compaction = nil }
       return rules
     }
+    opened.machine.observeMemory { quota.note($0, hasGrown: $1) }
     let reservedBytes = DiskSpace.storeReserveBytes(at: opened.directory.databasePath)
     let inbox = ReplicaInbox()
     founderCheck = FounderCheck(isPending: opened.isNewFounder)

@@ -36,6 +36,12 @@ final class KeyTable {
       + buckets.count * MemoryLayout<UInt32>.stride
   }
 
+  /// The part of `memoryBytes` that only further keys can use.
+  var spareBytes: Int {
+    (entries.count - count) * MemoryLayout<Entry>.stride
+      + max(0, buckets.count - 3 * count) * MemoryLayout<UInt32>.stride
+  }
+
   deinit {
     for entry in entries { free(entry.bytes) }
   }

@@ -32,6 +32,15 @@ extension LeaseRegistry {
   /// About how much memory the leases and their keys take.
   package var memoryBytes: Int { withState { $0.memoryBytes } }
 
+  /// The memory that the existing leases and their keys need, and `memoryBytes`. A lease counts thrice the size of its record: it is
+  /// also in a hash table and a heap, and a table that grows is copied.
+  package var memory: (used: Int, reserved: Int) {
+    withState { state in
+      let keyBytes: Int = state.keys.memoryBytes - state.keys.spareBytes
+      return (3 * state.count * MemoryLayout<LeaseRecord>.stride + keyBytes, state.memoryBytes)
+    }
+  }
+
   /// Renews a lease, so that it has its granted time to live from `now` on.
   package func renew(_ lease: LeaseID, now: UInt64) -> LeaseRenewal {
     withState { state in

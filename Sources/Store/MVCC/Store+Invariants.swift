@@ -27,6 +27,9 @@ extension Store {
     else {
       return "\(index.liveCount) of \(index.keyCount) keys are live, with \(index.liveSpace) bytes"
     }
+    guard space.live.file == index.liveSpace else {
+      return "the ledger has \(space.live.file) live bytes, and the index \(index.liveSpace)"
+    }
     guard index.keyCount <= Self.checkedKeysMax else { return nil }
     return index.brokenInvariant() ?? findKeyFault() ?? prefixes?.findFault(in: index)
   }
@@ -34,7 +37,10 @@ extension Store {
   private func findKeyFault() -> String? {
     var fault: String?
     var (liveSpace, dataBytes): (Int, Int) = (0, 0)
+    var historyBytes: Int = 0
+    var liveMemory: Int = 0
     _ = index.forEachRecord(from: [], countMax: .max) { record in
+      historyBytes += record.historyBytes
       if record.modMain > current { fault = "a key has changed after revision \(current)" }
       if !record.isLive || !record.hasLease, leases?.lease(of: record.key) != nil {
         fault = "a key without a lease is attached to one"
@@ -43,6 +49,10 @@ extension Store {
       if record.createMain > record.modMain { fault = "a key has changed before its creation" }
       liveSpace += record.space
       dataBytes += record.dataBytes
+      liveMemory += Footprint.memory(ofKey: record.key.count)
+    }
+    if historyBytes != index.historyBytes || liveMemory != space.live.memory {
+      fault = "the memory of the keys or of their histories is miscounted"
     }
     guard liveSpace != index.liveSpace || dataBytes != index.liveDataBytes else { return fault }
     return "the live pairs do not have \(index.liveDataBytes) bytes in \(index.liveSpace) of space"

@@ -38,7 +38,7 @@ extension StoreContent {
         throw .corrupt(path: "", reason: "the record of range compactions cannot be decoded")
       }
       self.ranges = ranges
-      if let range = ranges.last { space.track(range, history: 0, live: 0) }
+      if let range = ranges.last { space.track(range, history: 0) }
       let storedLimits = try storage.metadata(LimitTable.metadataKey) ?? []
       guard let limits = LimitTable(decoding: storedLimits) else {
         throw .corrupt(path: "", reason: "the record of limits cannot be decoded")
@@ -100,7 +100,6 @@ extension StoreContent {
     /// The index and the leases depend only on the order of each key's changes, but the ledger on that of all.
     private func insert(_ batch: ChangeBatch) {
       let (index, leases, space) = (index, leases, space)
-      var live = index.liveSpace
       batch.forEachByKey { added in
         let (change, liveBefore) = (added.pointee, index.liveSpace)
         let hadLease = index.restore(
@@ -118,10 +117,13 @@ extension StoreContent {
       }
       batch.forEachInOrder { added in
         let (main, pairBytes) = (added.pointee.change.main, Int(added.pointee.pairBytes))
-        if main != newest { endRevision(before: main, live: live) }
-        space.add(pairBytes: pairBytes)
-        space.noteChange(of: added.key, bytes: pairBytes, liveGrowth: Int(added.pointee.liveGrowth))
-        live += Int(added.pointee.liveGrowth)
+        let liveGrowth = Int(added.pointee.liveGrowth)
+        if main != newest { endRevision(before: main) }
+        if added.pointee.change.isTombstone {
+          space.addTombstone(of: added.key, at: main, pairBytes: pairBytes, liveGrowth: liveGrowth)
+        } else {
+          space.addPut(of: added.key, at: main, pairBytes: pairBytes, liveGrowth: liveGrowth)
+        }
       }
       batch.removeAll()
     }
@@ -139,12 +141,8 @@ extension StoreContent {
     }
 
     /// Notes that all changes up to revision `newest` have been added, and that the next one belongs to `next`.
-    private func endRevision(before next: Int64, live: Int) {
-      if newest <= state.compacted, next > state.compacted {
-        space.compact(at: newest, newest: newest, live: live)
-      } else {
-        space.mark(newest, live: live)
-      }
+    private func endRevision(before next: Int64) {
+      if newest <= state.compacted, next > state.compacted { space.compact(at: newest) }
       newest = next
     }
 
@@ -154,8 +152,8 @@ extension StoreContent {
       waitForWorker()
       insert(batch)
       batch = ChangeBatch()
-      endRevision(before: .max, live: index.liveSpace)
-      if let range = ranges.last { space.compactRange(at: range.revision, newest: state.current) }
+      endRevision(before: .max)
+      if let range = ranges.last { space.compactRange(at: range.revision) }
       let prefixes = PrefixLedger(limits, in: index)
       return StoreContent(index, space, origins, state, ranges, limits, prefixes)
     }

@@ -55,6 +55,8 @@ EXPIRY = series("martlet_certificate_expiry_timestamp_seconds", use="cert-file",
 CLIENT_EXPIRY = "martlet_client_certificate_expiry_timestamp_seconds"
 REPAIRS = series("martlet_repairs_total", cause="store")
 HISTORY = series("martlet_store_history_bytes")
+QUOTA_USED = series("martlet_store_quota_used_bytes")
+MEMORY_USED = series("martlet_store_memory_used_bytes")
 QUOTA = series("etcd_server_quota_backend_bytes")
 ALARM = series("etcd_debugging_server_alarms", server_id="a", alarm_type="NOSPACE")
 APPLIED = standby("martlet_standby_applied_timestamp_seconds")
@@ -76,6 +78,8 @@ HEALTHY = {
     series("etcd_disk_wal_fsync_duration_seconds_bucket", le="+Inf"): rising(100),
     series("process_open_fds"): steady(790), series("process_max_fds"): steady(1000),
     series("martlet_store_live_bytes"): steady(500), HISTORY: steady(290), QUOTA: steady(1000),
+    # Releases up to 0.6.0 lack these.
+    QUOTA_USED: "_", MEMORY_USED: "_",
     FREE: steady(11 * GIB), series("martlet_disk_size_bytes", use="log"): steady(100 * GIB),
     ALARM: steady(0), standby("etcd_debugging_server_alarms", server_id="a", alarm_type="NOSPACE"): steady(1),
     REPAIRS: steady(2), series("martlet_repair_in_progress"): steady(0), EXPIRY: steady(31 * DAY),
@@ -118,6 +122,8 @@ SCENARIOS: list[tuple[dict[str, str], str]] = [
     ({FAST_SYNCS: rising(90)}, "SlowDisk"),
     ({series("process_open_fds"): steady(810)}, "FileDescriptorsLow"),
     ({LEASES: steady(11)}, "MemoryLow"),
+    ({MEMORY_USED: steady(39), LEASES: steady(11)}, ""),
+    ({MEMORY_USED: steady(40)}, "MemoryLow"),
     ({series("martlet_memory_limit_bytes"): steady(0)}, ""),
     ({series("martlet_memory_closed_connections_total"): lately(5, 6, 5)}, "ConnectionsClosed"),
     ({series("martlet_recent_crashes"): lately(2, 3, 1)}, "RepeatedRestarts"),
@@ -125,6 +131,9 @@ SCENARIOS: list[tuple[dict[str, str], str]] = [
     ({series("martlet_peer_handshakes_failing"): steady(1)}, "PeerHandshakeFailing"),
     ({HISTORY: steady(310)}, "QuotaNearlyFull"),
     ({HISTORY: steady(460)}, "QuotaNearlyFull QuotaFull"),
+    ({QUOTA_USED: steady(500), HISTORY: steady(460)}, ""),
+    ({QUOTA_USED: steady(810)}, "QuotaNearlyFull"),
+    ({QUOTA_USED: steady(960)}, "QuotaNearlyFull QuotaFull"),
     ({QUOTA: steady(0)}, ""),
     ({ALARM: lately(0, 1, 1)}, ""),
     ({ALARM: lately(0, 1, 3)}, "AlarmRaised"),

@@ -1,4 +1,4 @@
-"""Runs members in a cgroup of 128 MiB. Needs root and cgroup v1."""
+"""Runs members in a cgroup, by default of 128 MiB. Needs root and cgroup v1."""
 
 import contextlib
 import pathlib
@@ -16,11 +16,11 @@ LIMIT_BYTES = 128 << 20
 
 
 @contextlib.contextmanager
-def nested_group() -> Iterator[pathlib.Path]:
+def nested_group(limit_bytes: int = LIMIT_BYTES) -> Iterator[pathlib.Path]:
     """A cgroup whose parent has the limit."""
     with contextlib.ExitStack() as stack:
         try:
-            child = stack.enter_context(cgroups.memory_limit(LIMIT_BYTES)) / "member"
+            child = stack.enter_context(cgroups.memory_limit(limit_bytes)) / "member"
         except Unsupported as error:
             pytest.skip(str(error))
         child.mkdir()

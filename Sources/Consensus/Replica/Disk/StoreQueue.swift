@@ -40,6 +40,8 @@ package struct StoreQueue {
   private let store: Store
   private let storage: any RevisionStorage
   package var quotaBytes: Int?
+  /// See `MemoryAccount.isPressed`.
+  package var isMemoryPressed: Bool = false
   private let reservedBytes: Int
 
   /// The flushes that are not finished, in order.
@@ -111,10 +113,11 @@ package struct StoreQueue {
   }
 
   /// When more than half of the quota is in use, compacted revisions go before a flush adds others. Otherwise the file
-  /// would outgrow the quota while many are written.
+  /// would outgrow the quota while many are written. The same holds for the memory.
   private func mustCompact(before flush: ReplicaOutput.Flush) -> Bool {
     guard isCompacting, failed == nil else { return false }
     if isCompactionsTurn { return true }
+    if isMemoryPressed, !store.isCompactionWaiting { return true }
     guard let quotaBytes, !store.isCompactionWaiting else { return false }
     return storage.bytesOccupied + flush.job.bytes > quotaBytes / 2
   }

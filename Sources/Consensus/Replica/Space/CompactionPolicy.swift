@@ -1,5 +1,6 @@
 import DequeModule
 package import MartletBase
+package import MartletMVCC
 
 /// Decides when a member proposes a compaction, and at which revision, in each mode of `--auto-compaction-mode`.
 ///
@@ -12,8 +13,8 @@ package struct CompactionPolicy {
     case periodic(nanoseconds: UInt64)
     /// Keeps the newest `count` revisions (more than 0). Compacts every five minutes by default, as etcd does.
     case revision(count: Int64, checkNanoseconds: UInt64 = 300_000_000_000)
-    /// Keeps history until its space is needed. When history takes half of what live pairs leave of `bytesMax`, the
-    /// oldest is removed, whatever its age. At a quarter, history older than the retention is removed, unless that is 0.
+    /// Keeps history until new writes need its space or its memory; then the oldest is removed, whatever its age
+    /// (`HistoryBudget`). From half of that amount on, history older than the retention is removed, unless that is 0.
     case space(bytesMax: Int, retentionNanoseconds: UInt64)
   }
 
@@ -22,9 +23,13 @@ package struct CompactionPolicy {
     package var now: UInt64
     package var newest: Revision
     package var compacted = Revision(0)
-    /// Bytes of the live pairs, and of their history since the last compaction.
-    package var live = 0
-    package var history = 0
+    /// Whether compacted revisions are still being removed.
+    package var isRemoving: Bool = false
+    package var store = StoreAccount()
+    /// The most memory for the key index; nil if there is no limit.
+    package var memoryBytesMax: Int?
+    /// See `MemoryAccount`.
+    package var isNearCeiling: Bool = false
     package var hasLeader = true
     package var isLeader = true
     /// Whether applying waits for the flusher, as it does after almost every turn while writes outrun the disk.
@@ -46,9 +51,8 @@ package struct CompactionPolicy {
 
   private typealias Sample = (time: UInt64, revision: Revision)
 
-  /// Less history than this fraction of the space is never worth a compaction, which visits every key. Otherwise a
-  /// store that live pairs fill would be compacted after each write.
-  private static let historyShareMin = 64
+  /// See `Store.revision(keeping:of:)`.
+  package typealias Search = (ClosedRange<Int>, Footprint.Resource) -> Revision?
 
   let mode: Mode
   /// The newest revision at past checks, oldest first. Only the first can be older than `mode.sampledNanoseconds`.
@@ -77,11 +81,8 @@ package struct CompactionPolicy {
     return Completion(mode: mode, revision: revision, nanoseconds: seen.now - start)
   }
 
-  /// Returns the revision of the compaction to propose, if one is due. `revisionKeeping` is `Store.revision(keeping:)`.
-  package mutating func target(
-    _ seen: Observation,
-    revisionKeeping: (Int) -> Revision?
-  ) -> Revision? {
+  /// Returns the revision of the compaction to propose, if one is due.
+  package mutating func target(_ seen: Observation, revisionKeeping: Search) -> Revision? {
     let isCheckDue = samples.last.map { seen.now >= $0.time + mode.checkNanoseconds } ?? true
     // Followers take samples too, so that a new leader knows the age of its revisions.
     defer { if isCheckDue { sample(seen) } }
@@ -121,21 +122,32 @@ package struct CompactionPolicy {
     return target == lastCompleted?.revision ? nil : target
   }
 
-  /// The leader decides for all members. A follower has a higher threshold, which it reaches only if its quota is
-  /// smaller than the leader's.
   private func spaceTarget(
     _ seen: Observation,
     _ bytesMax: Int,
     _ retention: UInt64,
-    _ revisionKeeping: (Int) -> Revision?
+    _ revisionKeeping: Search
   ) -> Revision? {
-    guard seen.history > bytesMax / Self.historyShareMin else { return nil }
-    let free = max(0, bytesMax - seen.live)
-    if seen.history > (seen.isLeader ? free / 2 : free / 4 * 3) {
-      // When the live pairs take nearly everything, all history is removed.
-      return revisionKeeping(seen.live + free / 4) ?? seen.newest
+    var target = Revision(0)
+    var isHalfUsed: Bool = false
+    func consider(_ budget: HistoryBudget) {
+      isHalfUsed = isHalfUsed || budget.isHalfUsed
+      guard budget.isExceeded(atLeader: seen.isLeader) else { return }
+      // When the live pairs take nearly everything, all history is removed, except for the deletions since the last put.
+      let found: Revision = revisionKeeping(budget.keptBytes, budget.resource) ?? seen.newest
+      target = max(target, min(found, seen.store.lastPut))
     }
-    guard seen.isLeader, retention > 0, seen.history > free / 4 else { return nil }
+    consider(HistoryBudget(.file, bytesMax: bytesMax, seen.store))
+    if let memoryBytesMax = seen.memoryBytesMax {
+      consider(HistoryBudget(.memory, bytesMax: memoryBytesMax, seen.store))
+      if seen.isNearCeiling, !seen.isRemoving {
+        // The estimates are too low, so half of the history goes.
+        let bytes: Int = (seen.store.live.memory + seen.store.keptMemoryBytes) / 2
+        target = max(target, revisionKeeping(bytes...bytes, .memory) ?? seen.newest)
+      }
+    }
+    if target > max(seen.compacted, Revision(0)) { return target }
+    guard seen.isLeader, retention > 0, isHalfUsed else { return nil }
     return revision(olderThan: retention, at: seen.now)
   }
 }

@@ -9,20 +9,23 @@ extension ReplicaMachine {
   /// Proposes the compaction that `CompactionPolicy` asks for, and reports when it is applied. Called in every turn.
   func compactIfDue(into output: inout ReplicaOutput) {
     updateSpaceRules()
+    updateAccount()
     guard compactionPolicy != nil else { return }
-    // The quota of a learner or a read replica must not cost the voters their history.
+    // The flags of a learner or a read replica must not cost the voters their history.
     guard raft.role == .leader || members[configuration.memberID]?.isLearner == false else {
       return
     }
     var seen = CompactionPolicy.Observation(now: now, newest: store.currentRevision)
     seen.compacted = store.compactedRevision
-    seen.live = store.statistics.liveSpace
-    seen.history = store.statistics.historySpace
+    seen.isRemoving = store.finishedCompaction < seen.compacted
+    seen.store = space.store
+    seen.memoryBytesMax = space.indexBytesMax
+    seen.isNearCeiling = space.memory.isNearCeiling
     seen.hasLeader = raft.leader != .none
     seen.isLeader = raft.role == .leader
     seen.awaitsFlush = hasFullBacklog
     output.autoCompaction = compactionPolicy?.takeCompletion(seen)
-    if let target = compactionPolicy?.target(seen, revisionKeeping: store.revision(keeping:)) {
+    if let target = compactionPolicy?.target(seen, revisionKeeping: store.revision(keeping:of:)) {
       propose(.compaction, Etcdserverpb.CompactionRequest(revision: target.rawValue).encoded())
     }
   }

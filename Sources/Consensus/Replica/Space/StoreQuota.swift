@@ -2,7 +2,8 @@ import MartletBase
 package import MartletMVCC
 import Synchronization
 
-/// Decides, before a write is proposed, whether it fits into the quota of `--quota-backend-bytes`. Thread-safe.
+/// Decides, before a write is proposed, whether it fits into the quota of `--quota-backend-bytes` and into the memory. Reports,
+/// metrics and warnings read the same figures. Thread-safe.
 ///
 /// The space that live pairs and their history since the last compaction take on disk counts, but the size of the file
 /// does not. So deletes and compactions free quota without a defragmentation.
@@ -14,6 +15,9 @@ package final class StoreQuota: Sendable {
   private let store: Store
   private let leaseBytes = Atomic<Int>(0)
   private let isDiskFull = Atomic<Bool>(false)
+  private let lastMemory = Mutex(MemoryAccount())
+  private let hasFullMemory = Atomic<Bool>(false)
+  private let overflowObserver = Mutex<(@Sendable () -> Void)?>(nil)
 
   /// The store is full when this share of the quota is used. Below it, a write that does not fit is rejected without an
   /// alarm, and smaller writes succeed.
@@ -51,16 +55,37 @@ package final class StoreQuota: Sendable {
   package func refusal(of cost: Int) -> RequestError? {
     guard cost > 0 else { return nil }
     if isDiskFull.load(ordering: .relaxed) { return .diskFull }
+    if isMemoryFull { return .noSpace }
     guard let bytesMax, bytesUsed + cost > bytesMax else { return nil }
     return .noSpace
   }
 
   /// Whether so little is left that a rejected write raises the NOSPACE alarm.
   package var isFull: Bool {
+    if isMemoryFull { return true }
     guard let bytesMax else { return false }
     let used = bytesUsed
     return Double(used) >= Double(bytesMax) * Self.fullShare
       || used + WriteCost.pairOverheadBytes > bytesMax
+  }
+
+  /// The replica's last account of the memory.
+  package var memory: MemoryAccount { lastMemory.withLock { $0 } }
+
+  /// `memory.isFull`, without a lock.
+  package var isMemoryFull: Bool { hasFullMemory.load(ordering: .relaxed) }
+
+  /// `observer` is called whenever the data grows although the memory is full, as it does by the writes of other members' clients.
+  /// It runs in the replica's turn, and must not wait.
+  package func observeOverflow(_ observer: (@Sendable () -> Void)?) {
+    overflowObserver.withLock { $0 = observer }
+  }
+
+  /// See `ReplicaMachine.observeMemory`.
+  package func note(_ memory: MemoryAccount, hasGrown: Bool) {
+    lastMemory.withLock { $0 = memory }
+    if memory.isFull != isMemoryFull { hasFullMemory.store(memory.isFull, ordering: .relaxed) }
+    if memory.isFull, hasGrown { overflowObserver.withLock { $0 }?() }
   }
 
   /// Records the number of leases, which take space too.

@@ -116,7 +116,7 @@ extension Martletpb.TopRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__TopRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(197)
+      martlet_message_at(198)
     }
 
     /// The grouping; `CLIENT` by default.
@@ -205,7 +205,7 @@ extension Martletpb.TopResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__TopResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(198)
+      martlet_message_at(199)
     }
 
     /// Identifies the responding member and the state of its store.

@@ -422,6 +422,8 @@ extension Martletpb {
     public var handshakeFailures: [Martletpb.HandshakeFailure] = []
     /// The background tasks that have been failing for half a minute, each with its cause.
     public var failingTasks: [String] = []
+    /// The member's account of live data and history; absent in releases up to 0.6.0.
+    public var space: Martletpb.SpaceReport? = nil
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -464,7 +466,8 @@ extension Martletpb {
       memory: Martletpb.MemoryReport? = nil,
       recentCrashes: UInt64 = 0,
       handshakeFailures: [Martletpb.HandshakeFailure] = [],
-      failingTasks: [String] = []
+      failingTasks: [String] = [],
+      space: Martletpb.SpaceReport? = nil
     ) {
       self.leaderID = leaderID
       self.raftTerm = raftTerm
@@ -506,6 +509,7 @@ extension Martletpb {
       self.recentCrashes = recentCrashes
       self.handshakeFailures = handshakeFailures
       self.failingTasks = failingTasks
+      self.space = space
     }
 
     public init() {}
@@ -695,6 +699,12 @@ extension Martletpb.MemberReport {
     @inlinable public var failingTasks: RepeatedBytesView {
       RepeatedBytesView(base: raw.pointee.failing_tasks, count: raw.pointee.n_failing_tasks)
     }
+
+    /// The member's account of live data and history; absent in releases up to 0.6.0.
+    @inlinable public var space: Martletpb.SpaceReport.View? {
+      guard let pointer = raw.pointee.space else { return nil }
+      return Martletpb.SpaceReport.View(raw: pointer)
+    }
   }
 }
 
@@ -740,6 +750,7 @@ extension Martletpb.MemberReport: WireMessage {
     recentCrashes = view.recentCrashes
     handshakeFailures = view.handshakeFailures.map { Martletpb.HandshakeFailure($0) }
     failingTasks = view.failingTasks.map { String(decoding: $0, as: UTF8.self) }
+    space = view.space.map { Martletpb.SpaceReport($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__MemberReport> {
@@ -794,6 +805,118 @@ extension Martletpb.MemberReport: WireMessage {
     raw.pointee.handshake_failures = arena.copy(handshakeFailures)
     raw.pointee.n_failing_tasks = failingTasks.count
     raw.pointee.failing_tasks = arena.copy(failingTasks)
+    if let space { raw.pointee.space = space.build(in: arena) }
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// What a member keeps in its store's file and in memory. The sizes are estimates.
+  public struct SpaceReport: MartletProto.Message {
+    /// The space of the current keys and values.
+    public var liveBytes: Int64 = 0
+    /// The space that a compaction would free, including that of deleted keys.
+    public var historyBytes: Int64 = 0
+    /// The memory of the current keys and the leases.
+    public var liveMemoryBytes: Int64 = 0
+    /// The memory that compactions would free.
+    public var historyMemoryBytes: Int64 = 0
+    /// The memory that counts towards `memory_bytes_max`. History does not in the compaction mode `space`.
+    public var memoryBytesUsed: Int64 = 0
+    /// The part of the member's memory that keys, history and leases may take; 0 if there is no limit.
+    public var memoryBytesMax: Int64 = 0
+    /// Whether the member rejects writes that add data, because its memory is full.
+    public var isMemoryFull: Bool = false
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      liveBytes: Int64 = 0,
+      historyBytes: Int64 = 0,
+      liveMemoryBytes: Int64 = 0,
+      historyMemoryBytes: Int64 = 0,
+      memoryBytesUsed: Int64 = 0,
+      memoryBytesMax: Int64 = 0,
+      isMemoryFull: Bool = false
+    ) {
+      self.liveBytes = liveBytes
+      self.historyBytes = historyBytes
+      self.liveMemoryBytes = liveMemoryBytes
+      self.historyMemoryBytes = historyMemoryBytes
+      self.memoryBytesUsed = memoryBytesUsed
+      self.memoryBytesMax = memoryBytesMax
+      self.isMemoryFull = isMemoryFull
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.SpaceReport" }
+  }
+}
+
+extension Martletpb.SpaceReport {
+  /// A decoded `martletpb.SpaceReport` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__SpaceReport>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__SpaceReport>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(192)
+    }
+
+    /// The space of the current keys and values.
+    @inlinable public var liveBytes: Int64 { raw.pointee.live_bytes }
+
+    /// The space that a compaction would free, including that of deleted keys.
+    @inlinable public var historyBytes: Int64 { raw.pointee.history_bytes }
+
+    /// The memory of the current keys and the leases.
+    @inlinable public var liveMemoryBytes: Int64 { raw.pointee.live_memory_bytes }
+
+    /// The memory that compactions would free.
+    @inlinable public var historyMemoryBytes: Int64 { raw.pointee.history_memory_bytes }
+
+    /// The memory that counts towards `memory_bytes_max`. History does not in the compaction mode `space`.
+    @inlinable public var memoryBytesUsed: Int64 { raw.pointee.memory_bytes_used }
+
+    /// The part of the member's memory that keys, history and leases may take; 0 if there is no limit.
+    @inlinable public var memoryBytesMax: Int64 { raw.pointee.memory_bytes_max }
+
+    /// Whether the member rejects writes that add data, because its memory is full.
+    @inlinable public var isMemoryFull: Bool { raw.pointee.is_memory_full != 0 }
+  }
+}
+
+extension Martletpb.SpaceReport: WireMessage {
+  package init(_ view: View) {
+    liveBytes = view.liveBytes
+    historyBytes = view.historyBytes
+    liveMemoryBytes = view.liveMemoryBytes
+    historyMemoryBytes = view.historyMemoryBytes
+    memoryBytesUsed = view.memoryBytesUsed
+    memoryBytesMax = view.memoryBytesMax
+    isMemoryFull = view.isMemoryFull
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__SpaceReport> {
+    let raw = arena.make(View.self)
+    raw.pointee.live_bytes = liveBytes
+    raw.pointee.history_bytes = historyBytes
+    raw.pointee.live_memory_bytes = liveMemoryBytes
+    raw.pointee.history_memory_bytes = historyMemoryBytes
+    raw.pointee.memory_bytes_used = memoryBytesUsed
+    raw.pointee.memory_bytes_max = memoryBytesMax
+    raw.pointee.is_memory_full = isMemoryFull ? 1 : 0
     return raw
   }
 }

@@ -99,7 +99,7 @@ package enum StatusKind: String, Sendable {
 
   private static let detailed: [StatusKind] = [
     .otherCluster, .otherMember, .limitExceeded, .invalidSetting, .settingRefused, .readAtStandby,
-    .leaseAtStandby, .backupUnreadable, .unreliableTimes, .userNotFound,
+    .leaseAtStandby, .backupUnreadable, .unreliableTimes, .userNotFound, .noSpace,
   ]
 
   /// Nil for any other message.

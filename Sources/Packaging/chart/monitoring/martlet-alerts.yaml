@@ -80,13 +80,14 @@ groups:
 
   - name: martlet-process
     rules:
+      # The second operand of `or`, here and for the quota, is for members up to release 0.6.0.
       - alert: MartletMemoryLow
-        expr: sum without (holder) (martlet_memory_held_bytes{holder=~"key_index|leases"}) / (martlet_memory_limit_bytes > 0) >= 0.4
+        expr: (martlet_store_memory_used_bytes or sum without (holder) (martlet_memory_held_bytes{holder=~"key_index|leases"})) / (martlet_memory_limit_bytes > 0) >= 0.4
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "Keys and leases take {{ humanizePercentage $value }} of the memory limit of {{ $labels.instance }}."
-          description: Add memory, or delete keys in small batches and compact the history.
+          description: Compact the history, delete keys, or add memory. martletctl status shows which of them helps.
           runbook: problem-reference.md#memory-low
       - alert: MartletConnectionsClosed
         expr: increase(martlet_memory_closed_connections_total[15m]) > 0
@@ -114,7 +115,7 @@ groups:
   - name: martlet-storage
     rules:
       - alert: MartletQuotaNearlyFull
-        expr: (martlet_store_live_bytes + martlet_store_history_bytes) / (etcd_server_quota_backend_bytes > 0) > 0.8
+        expr: (martlet_store_quota_used_bytes or martlet_store_live_bytes + martlet_store_history_bytes) / (etcd_server_quota_backend_bytes > 0) > 0.8
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -122,7 +123,7 @@ groups:
           description: Compact the history, delete keys, or raise --quota-backend-bytes.
           runbook: problem-reference.md#quota-low
       - alert: MartletQuotaFull
-        expr: (martlet_store_live_bytes + martlet_store_history_bytes) / (etcd_server_quota_backend_bytes > 0) > 0.95
+        expr: (martlet_store_quota_used_bytes or martlet_store_live_bytes + martlet_store_history_bytes) / (etcd_server_quota_backend_bytes > 0) > 0.95
         for: 1m
         labels: {severity: critical}
         annotations:

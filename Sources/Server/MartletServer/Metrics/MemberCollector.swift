@@ -156,6 +156,12 @@ struct MemberCollector: Sendable {
         .help("Space used by current keys and values, in bytes."),
       .gauge("martlet_store_history_bytes", statistics.historySpace)
         .help("Space used by previous values since the last compaction, in bytes."),
+      .gauge("martlet_store_quota_used_bytes", member.quota.bytesUsed)
+        .help("Space that counts towards the quota, in bytes; without history in the mode space."),
+      .gauge("martlet_store_memory_used_bytes", member.quota.memory.bytesUsed)
+        .help("Memory of keys and leases, in bytes; without history in the mode space."),
+      .gauge("martlet_store_memory_max_bytes", member.quota.memory.bytesMax)
+        .help("Memory of keys and leases at which writes are rejected, in bytes; 0 if unlimited."),
       .gauge("martlet_store_hidden_revisions", member.base.hiddenCount)
         .help("Number of compacted revisions that wait to be erased from the store's file."),
       .gauge("martlet_store_format", member.base.format.version)

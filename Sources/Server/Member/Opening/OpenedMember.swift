@@ -78,7 +78,10 @@ package struct OpenedMember {
     let isTrusted = !StateFile.verifyAtStart.exists(in: path)
     (options.checksPagesDuringScan, options.mayStartFromIndex) = (isTrusted, isTrusted)
     options.cacheBytes = source.storeCacheBytes
-    if let quota = configuration.quotaBytes { options.mapBytes = max(quota * 4, options.mapBytes) }
+    if let quota = configuration.quotaBytes {
+      // The map grows with the file, so a quota that is meant as no limit need not take the whole address space.
+      options.mapBytes = max(min(quota, 1 << 38) * 4, options.mapBytes)
+    }
     options.willRetry = { error in
       logger.error(
         "failed to install the leader's snapshot; retrying",

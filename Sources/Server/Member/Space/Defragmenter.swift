@@ -33,6 +33,7 @@ package struct Defragmenter: Sendable {
       var (holes, rewrites) = (DefragmentationPolicy.holes, DefragmentationPolicy())
       var (quotaBytes, repacks): (Int?, DefragmentationPolicy?) = (nil, nil)
       var canPunchHoles = true
+      var packing = PackingEstimate()
       while wakeUps.sleep(nanoseconds: Self.checkNanoseconds) {
         if quotaBytes != quota.bytesMax {
           quotaBytes = quota.bytesMax
@@ -47,18 +48,23 @@ package struct Defragmenter: Sendable {
           holes.ended(begin: begin, now: MonotonicTime.now.nanoseconds)
         }
         let freeBytes = DiskSpace(at: directory)?.freeBytes ?? 0
+        let packedBytes: Int = packing.bytesAfterRewrite(
+          inUse: storage.base.bytesInUse,
+          occupied: storage.base.bytesOccupied
+        )
         let pages = DefragmentationPolicy.Sizes(
           bytesOnDisk: storage.base.bytesOccupied,
-          bytesInUse: max(quota.bytesMax ?? 0, storage.base.bytesInUse),
+          bytesInUse: max(quota.bytesMax ?? 0, packedBytes),
           freeBytes: freeBytes
         )
         let isSparse = repacks?.shouldBegin(pages, now: begin) ?? false
-        let file = sizes(leaving: storage.base.bytesInUse, freeBytes: freeBytes)
+        let file = sizes(leaving: packedBytes, freeBytes: freeBytes)
         guard rewrites.shouldBegin(file, now: begin) || isSparse else {
           continue
         }
         do throws(StorageError) {
           try defragment { wakeUps.hasClosed }
+          packing.noteRewrite(inUse: storage.base.bytesInUse, occupied: storage.base.bytesOccupied)
         } catch .cancelled {
           return
         } catch {

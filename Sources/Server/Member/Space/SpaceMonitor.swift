@@ -6,13 +6,13 @@ package import MartletLease
 package import MartletMVCC
 import MartletMemberFiles
 import MartletMembership
-import MartletProto
+package import MartletProto
 package import MartletReplica
 import MartletTelemetry
 import MartletThreads
 import Synchronization
 
-/// Raises and disarms the NOSPACE alarm as `SpaceAlarmPolicy` decides, and warns before the quota is used up.
+/// Raises and disarms the NOSPACE alarm as `SpaceAlarmPolicy` decides, and warns before the quota or the memory is used up.
 /// Thread-safe.
 package final class SpaceMonitor: Sendable {
   /// The content of the last warning, for the metrics.
@@ -58,12 +58,16 @@ package final class SpaceMonitor: Sendable {
   package func run() async {
     await WorkerThread.run(name: "martlet-quota", closing: wakeUps) { [self] in
       var warnings = SpaceWarnings()
+      var memoryWarnings = SpaceWarnings()
+      quota.observeOverflow { [self] in raiseAlarm() }
+      defer { quota.observeOverflow(nil) }
       var hasMark = StateFile.quotaExceeded.exists(in: dataDirectory)
       repeat {
         quota.note(leaseCount: leases.count)
         if member.status.role.mayPropose { reviewAlarms() }
         updateMark(&hasMark)
         warnIfDue(&warnings)
+        warnOfMemoryIfDue(&memoryWarnings)
       } while wakeUps.sleep(nanoseconds: Self.checkNanoseconds)
       updateMark(&hasMark)
     }
@@ -79,13 +83,38 @@ package final class SpaceMonitor: Sendable {
       !raisedAlarms.contains(member.memberID),
       alarms.withLock({ $0.shouldPropose(now: MonotonicTime.now.nanoseconds) })
     else { return }
-    member.logger.log(.overQuota, sizeFields)
+    if quota.isMemoryFull {
+      member.logger.warning(
+        "keys and leases fill the memory; raising the NOSPACE alarm",
+        metadata: Self.fields(quota.memory)
+      )
+    } else {
+      member.logger.log(.overQuota, sizeFields)
+    }
     propose(.activate, for: member.memberID)
     wakeUps.post(())
   }
 
   /// Whether this member rejects writes for lack of space, also before its alarm is committed.
   package var rejectsWrites: Bool { alarms.withLock { $0.hasOwnAlarm } && quota.isFull }
+
+  /// What follows etcd's text in the error of a rejected write; nil if the quota is the cause.
+  package var refusalDetails: String? {
+    quota.isMemoryFull ? "keys and leases fill the member's memory; see `martletctl status`" : nil
+  }
+
+  package var report: Martletpb.SpaceReport {
+    let memory: MemoryAccount = quota.memory
+    return Martletpb.SpaceReport(
+      liveBytes: Int64(store.statistics.liveSpace),
+      historyBytes: Int64(store.statistics.historySpace),
+      liveMemoryBytes: Int64(memory.liveBytes),
+      historyMemoryBytes: Int64(memory.historyBytes),
+      memoryBytesUsed: Int64(memory.bytesUsed),
+      memoryBytesMax: Int64(memory.bytesMax),
+      isMemoryFull: memory.isFull
+    )
+  }
 
   package func noteDefragmentation() {
     alarms.withLock { $0.noteDefragmentation() }
@@ -158,6 +187,28 @@ package final class SpaceMonitor: Sendable {
     } else if warnings.reported < before {
       published.withLock { $0 = nil }
     }
+  }
+
+  private func warnOfMemoryIfDue(_ warnings: inout SpaceWarnings) {
+    let memory: MemoryAccount = quota.memory
+    guard memory.bytesMax > 0,
+      let level = warnings.newLevel(used: memory.bytesUsed, of: memory.bytesMax)
+    else { return }
+    let advice: String =
+      memory.bytesUsed - memory.liveBytes > memory.bytesUsed / 10
+      ? "a compaction would free memory"
+      : "nearly all of it is live data: delete keys or add memory"
+    member.logger.warning(
+      "keys and leases use \(level) % of the memory that they may take; \(advice)",
+      metadata: Self.fields(memory)
+    )
+  }
+
+  private static func fields(_ memory: MemoryAccount) -> Logger.Metadata {
+    [
+      "limit": "\(memory.bytesMax)", "live": "\(memory.liveBytes)",
+      "history": "\(memory.historyBytes)", "reserved": "\(memory.bytesReserved)",
+    ]
   }
 
   /// Logs the largest prefixes, and whether a compaction would help. Visits every key.

@@ -98,6 +98,7 @@ private struct FlushLoop {
     while !isStopping || queue.next?.pauseNanoseconds == 0 {
       mailbox.takeAll(into: &work, until: queue.next.map { due($0.pauseNanoseconds) })
       queue.quotaBytes = quota.bytesMax
+      queue.isMemoryPressed = quota.memory.isPressed
       retention.change(quotaBytes: queue.quotaBytes)
       for item in work {
         switch item {
@@ -148,6 +149,7 @@ private struct FlushLoop {
     let isOverdue = retention.mustRevokePins(
       isBlocked: store.isCompactionBlockedByPin,
       bytesInUse: store.bytesInUse,
+      memory: quota.memory,
       isDiskFull: queue.lacksRoom,
       now: lastStep.nanoseconds
     )

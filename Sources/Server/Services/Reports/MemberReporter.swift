@@ -110,6 +110,7 @@ package final class MemberReporter: Sendable {
     report.appliedIndex = replica.applied.rawValue
     report.dbBytes = Int64(max(shared.storage.base.bytesAllocated, shared.storage.bytesInUse))
     report.dbBytesInUse = Int64(shared.quota.bytesUsed)
+    report.space = shared.space.report
     report.certificates = certificates.reports
     report.certificateUses = shared.registrar?.keeper.certificateUses ?? []
     report.credentialsFailure = shared.registrar?.keeper.failure ?? ""

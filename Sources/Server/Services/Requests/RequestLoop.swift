@@ -147,7 +147,8 @@ final class RequestLoop: @unchecked Sendable {
   func hasRoom(for cost: Int, _ call: ServerCall) -> Bool {
     guard let refusal = shared.quota.refusal(of: cost) else { return true }
     if refusal == .noSpace { shared.space.raiseAlarm() }
-    call.finish(RPCStatus(refusal))
+    let details: String? = refusal == .noSpace ? shared.space.refusalDetails : nil
+    call.finish(RPCStatus(refusal, details: details))
     return false
   }
 

@@ -190,6 +190,13 @@ final class SimulatedMember {
     }
     configuration.promotesLearners = simulation.promotesLearners
     configuration.compaction = node.isStandby ? nil : simulation.compactionMode
+    // The members differ in their memory. The ceiling is out of reach, because it depends on the size of the system's pages.
+    let memoryBytes: Int = (3 << 10) << (node.number % 3)
+    configuration.dataMemory = MemoryAllowance(
+      bytes: memoryBytes,
+      unflushedBytes: 0,
+      slackBytes: 1 << 30
+    )
     return configuration
   }
 

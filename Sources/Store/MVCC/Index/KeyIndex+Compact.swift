@@ -53,7 +53,9 @@ extension KeyIndex {
       if let end, end.withUnsafeBytes({ compareKeys(record.key, $0) >= 0 }) { return false }
       changes?.note(record, before: revision)
       let before = dropped.count
+      historyBytes -= record.historyBytes
       let outcome = record.compact(at: revision, countMax: workMax, into: &dropped)
+      historyBytes += record.historyBytes
       work += 1 + dropped.count - before
       if outcome == .emptied { emptied.append(record.pointer) }
       guard outcome == .unfinished || work >= workMax else { return true }
@@ -61,6 +63,7 @@ extension KeyIndex {
       return false
     }
     for key in emptied { remove(key.bytes) }
+    publishMemory()
     return next
   }
 

@@ -23,6 +23,7 @@ extension KeyIndex {
     noteHistory(1 << UInt64(place.position), in: place.leaf)
     lastPut = record
     let hadLease = record.hasLease
+    historyBytes -= record.historyBytes
     if record.isLive {
       liveSpace -= record.space
       liveDataBytes -= record.dataBytes
@@ -31,6 +32,7 @@ extension KeyIndex {
       record.append(change, createMain: main, version: 1)
       setLive(true, at: main, leaf: place.leaf, position: place.position)
     }
+    historyBytes += record.historyBytes
     record.hasLease = hasLease
     return (record.createMain, record.version, hadLease)
   }
@@ -139,7 +141,9 @@ extension KeyIndex {
     let hadLease = record.hasLease
     liveSpace -= record.space
     liveDataBytes -= record.dataBytes
+    historyBytes -= record.historyBytes
     record.append(change, createMain: createMain, version: version)
+    historyBytes += record.historyBytes
     record.pairBytes = change.isTombstone ? 0 : UInt32(pairBytes)
     record.framingBytes = change.isTombstone ? 0 : UInt8(clamping: framingBytes)
     liveSpace += record.space

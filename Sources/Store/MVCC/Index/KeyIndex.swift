@@ -1,3 +1,5 @@
+import Synchronization
+
 /// The ordered index: a B+tree from key bytes to the key's changes, with counts of live keys.
 ///
 /// "Live" means: not deleted at the newest revision. Counting and rank cost O(log n); deleted keys
@@ -19,6 +21,11 @@ package final class KeyIndex {
   var liveDataBytes = 0
   /// Bytes held by nodes.
   var nodeBytes = 0
+  /// Bytes held by the older changes of keys.
+  var historyBytes: Int = 0
+  /// `bytesUsed` and `bytesReserved` as of the last `publishMemory`. They may be read without the lock.
+  let publishedBytesUsed = Atomic<Int>(0)
+  let publishedBytesReserved = Atomic<Int>(0)
   /// The record that the last `put` changed, until the next change of the index.
   var lastPut: KeyRecord?
 
@@ -40,8 +47,16 @@ package final class KeyIndex {
     pathChildren.deallocate()
   }
 
-  /// Bytes of memory held for keys and nodes, without the histories of keys.
-  package var bytesReserved: Int { slab.bytesReserved + nodeBytes }
+  /// The memory of the keys, their histories and the nodes.
+  package var bytesUsed: Int { slab.bytesUsed + nodeBytes + historyBytes }
+
+  /// `bytesUsed` and the free parts of the slab's pages.
+  package var bytesReserved: Int { slab.bytesReserved + nodeBytes + historyBytes }
+
+  func publishMemory() {
+    publishedBytesUsed.store(bytesUsed, ordering: .relaxed)
+    publishedBytesReserved.store(bytesReserved, ordering: .relaxed)
+  }
 
   private func free(_ node: IndexNode) {
     if node.isLeaf {

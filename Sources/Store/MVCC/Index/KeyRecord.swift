@@ -163,6 +163,10 @@ struct KeyRecord {
   /// Whether a compaction can ever remove one of its changes, unless the key is changed again.
   var hasHistory: Bool { history != nil || !isLive }
 
+  /// The memory of `history`.
+  @inline(__always)
+  var historyBytes: Int { history?.bytesReserved ?? 0 }
+
   /// The number of changes before the newest one.
   var olderCount: Int { (history?.changes.count ?? 0) + (deletedPut == nil ? 0 : 1) }
 

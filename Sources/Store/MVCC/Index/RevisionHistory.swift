@@ -51,7 +51,9 @@ struct RevisionHistory {
   }
 
   /// Bytes of memory held.
-  var bytesReserved: Int { Self.headerBytes + capacity * MemoryLayout<KeyChange>.stride }
+  var bytesReserved: Int {
+    KeySlab.mallocOverheadBytes + Self.headerBytes + capacity * MemoryLayout<KeyChange>.stride
+  }
 
   /// Appends in amortised constant time; the history may move.
   static func append(_ change: KeyChange, to history: RevisionHistory?) -> RevisionHistory {

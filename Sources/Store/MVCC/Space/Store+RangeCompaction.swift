@@ -27,9 +27,9 @@ extension Store {
     replaceRangeCompactions(with: ranges + [range])
     releaseBorrowedKeysSoon()
     if !isTracked {
-      space.track(range, history: estimatedHistory(of: range), live: index.liveSpace)
+      space.track(range, history: estimatedHistory(of: range))
     }
-    space.compactRange(at: range.revision, newest: current)
+    space.compactRange(at: range.revision)
     (key + end).withUnsafeBytes {
       noteInStateHash(main: range.revision, sub: .max, tag: 3, bytes: $0)
     }

@@ -6,8 +6,9 @@ import Synchronization
 extension Store {
   /// Publishes the sums of the state at hand. With the lock held.
   func noteSpace() {
-    space.mark(current, live: index.liveSpace)
-    let (live, kept) = (index.liveSpace, space.kept)
+    index.publishMemory()
+    let live: Int = index.liveSpace
+    let kept: Int = space.kept.file
     statistics.liveSpaceGauge.store(live, ordering: .relaxed)
     statistics.historySpaceGauge.store(max(0, kept - live), ordering: .relaxed)
     rangeCompactions.historyGauge.store(statistics.stored(space.rangeHistory), ordering: .relaxed)
@@ -20,11 +21,21 @@ extension Store {
   /// The part of `bytesInUse` that the stored index takes. Any thread.
   package var indexBytes: Int { storage.base.indexBytes }
 
-  /// The memory of the key index. Any thread that does not hold the lock.
-  package var indexMemoryBytes: Int {
-    lock.lockForReading()
-    defer { lock.unlock() }
-    return index.bytesReserved
+  /// Apply thread, between batches. It does not wait for the lock.
+  package var account: StoreAccount {
+    func stored(_ plain: Footprint) -> Footprint {
+      Footprint(file: statistics.stored(max(0, plain.file)), memory: max(0, plain.memory))
+    }
+    var account = StoreAccount()
+    account.live = stored(space.live)
+    account.peak = stored(space.peak)
+    account.surplus = stored(space.kept - space.peak - Footprint(file: space.deferredBytes))
+    account.lastPut = Revision(space.lastPut)
+    account.liveKeyCount = statistics.keys
+    account.keptMemoryBytes = space.kept.memory
+    account.indexBytesUsed = index.publishedBytesUsed.load(ordering: .relaxed)
+    account.indexBytesReserved = index.publishedBytesReserved.load(ordering: .relaxed)
+    return account
   }
 
   /// The bytes that count against the quota: `bytesInUse`, or more if the data compresses better than the quota allows
@@ -41,5 +52,17 @@ extension Store {
     lock.lockForReading()
     defer { lock.unlock() }
     return space.revision(keeping: statistics.plain(bytes)).map { Revision($0) }
+  }
+
+  /// The revision at which a compaction would leave an amount within `bytes`, or else the oldest that would leave less; nil if
+  /// none is known. It counts like `StoreAccount.surplus`. Apply thread, between batches.
+  package func revision(
+    keeping bytes: ClosedRange<Int>,
+    of resource: Footprint.Resource
+  ) -> Revision? {
+    let plain: ClosedRange<Int> =
+      resource == .file
+      ? statistics.plain(bytes.lowerBound)...statistics.plain(bytes.upperBound) : bytes
+    return space.revision(keeping: plain, of: resource).map { Revision($0) }
   }
 }

@@ -85,7 +85,7 @@ extension Store {
     if revision.rawValue > current { throw .futureRevision }
     compacted = revision.rawValue
     releaseBorrowedKeysSoon()
-    space.compact(at: compacted, newest: current, live: index.liveSpace)
+    space.compact(at: compacted)
     noteInStateHash(main: compacted, sub: .max, tag: 2, bytes: nil)
   }
 
@@ -161,10 +161,10 @@ extension Store {
       lease: lease
     )
     let size = store(parts, isTombstone: false, in: &change)
-    space.add(pairBytes: size)
     index.noteLastPut(pairBytes: size, framingBytes: size - request.key.count - value.count)
     prefixes?.add(index.liveAmount - amountBefore, to: request.key)
-    space.noteChange(of: request.key, bytes: size, liveGrowth: index.liveSpace - liveBefore)
+    let liveGrowth: Int = index.liveSpace - liveBefore
+    space.addPut(of: request.key, at: change.main, pairBytes: size, liveGrowth: liveGrowth)
     StoreStatistics.add(1, to: statistics.putCounter)
     StoreStatistics.add(request.key.count + value.count, to: statistics.putBytesCounter)
     if life.hadLease || lease != 0, let leases {
@@ -232,8 +232,12 @@ extension Store {
     let size: Int =
       borrow(deleted.key, in: &change)
       ?? store(KeyValueParts(key: deleted.key), isTombstone: true, in: &change)
-    space.add(pairBytes: size)
-    space.noteChange(of: deleted.key, bytes: size, liveGrowth: -deleted.space)
+    space.addTombstone(
+      of: deleted.key,
+      at: change.main,
+      pairBytes: size,
+      liveGrowth: -deleted.space
+    )
     StoreStatistics.add(1, to: statistics.deleteCounter)
     if deleted.hadLease { leases?.detach(deleted.key) }
   }

@@ -1,3 +1,4 @@
+import MartletMVCC
 import MartletReplica
 import MartletStorage
 import Testing
@@ -45,6 +46,44 @@ struct RetentionLimitsTests {
       )
     }
     #expect(cancels(.backup) == isCancelled && !cancels(.member))
+  }
+
+  @Test(arguments: [nil, Int.max])
+  func withoutAQuotaOnlyAFullDiskLimitsReaders(quotaBytes: Int?) {
+    var limits = RetentionLimits(quotaBytes: quotaBytes)
+    let start: FileGrowth = (10 << 30, 10 << 30, 10 << 30, 0)
+    let now: FileGrowth = (40 << 30, 40 << 30, 10 << 30, 30 << 30)
+    for bytes in [10 << 30, 12 << 30] {
+      let revokes = limits.mustRevokePins(
+        isBlocked: true,
+        bytesInUse: bytes,
+        isDiskFull: false,
+        now: 0
+      )
+      #expect(!revokes)
+    }
+    #expect(!limits.mustCancel(.backup, from: start, to: now))
+    #expect(!limits.mustCancel(.member, from: start, to: now))
+    _ = limits.mustRevokePins(isBlocked: false, bytesInUse: 0, isDiskFull: true, now: 0)
+    #expect(limits.mustCancel(.backup, from: start, to: now))
+  }
+
+  @Test func growingMemoryEndsTheWait() {
+    var limits = RetentionLimits(quotaBytes: nil)
+    let revokes: [Bool] = [500, 800, 801].map { bytes in
+      var store = StoreAccount()
+      store.indexBytesReserved = bytes
+      var memory = MemoryAccount()
+      memory.update(.init(store), MemoryAllowance(bytes: 1000, unflushedBytes: 0, slackBytes: 100))
+      return limits.mustRevokePins(
+        isBlocked: true,
+        bytesInUse: 0,
+        memory: memory,
+        isDiskFull: false,
+        now: 0
+      )
+    }
+    #expect(revokes == [false, false, true])
   }
 
   @Test func thereIsNoWaitOnAFullDisk() {

@@ -24,7 +24,7 @@ private func run(
     seen.now = 12_345 + UInt64(time) * second
     seen.newest = Revision(revision(time))
     seen.isLeader = !isPaused(time)
-    if let target = policy.target(seen, revisionKeeping: { _ in nil }) {
+    if let target = policy.target(seen, revisionKeeping: { _, _ in nil }) {
       asked.append([time, target.rawValue])
       if succeeds(time) { seen.compacted = target }
     }
@@ -109,7 +109,7 @@ struct ScheduledCompactionTests {
     let targets = [0, 1, 10 * hour, 10 * hour + 4 * minute, 10 * hour + 5 * minute].map { now in
       let seen = CompactionPolicy.Observation(now: now, newest: Revision(1000))
       _ = policy.takeCompletion(seen)
-      return policy.target(seen) { _ in nil }?.rawValue
+      return policy.target(seen) { _, _ in nil }?.rawValue
     }
     #expect(targets == [nil, nil, 990, nil, 990])
   }

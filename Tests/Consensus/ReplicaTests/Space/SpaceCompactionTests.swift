@@ -11,12 +11,16 @@ struct SpaceCompactionTests {
 
   private static func seen(_ live: Int, _ history: Int) -> CompactionPolicy.Observation {
     var seen = CompactionPolicy.Observation(now: 0, newest: Revision(1000))
-    (seen.live, seen.history) = (live, history)
+    seen.store.peak.file = live
+    seen.store.surplus.file = history
+    seen.store.lastPut = Revision(2000)
     return seen
   }
 
   /// Revision n is the oldest that keeps n bytes.
-  private static func revision(_ bytes: Int) -> Revision? { Revision(Int64(bytes)) }
+  private static func revision(_ bytes: ClosedRange<Int>, _: Footprint.Resource) -> Revision? {
+    Revision(Int64(bytes.lowerBound))
+  }
 
   @Test func historyIsRemovedWhenItTakesHalfOfTheFreeSpace() {
     func target(_ live: Int, _ history: Int, isLeader: Bool = true) -> Revision? {
@@ -25,9 +29,9 @@ struct SpaceCompactionTests {
       return policy.target(seen, revisionKeeping: Self.revision)
     }
     #expect(target(200, 400) == nil)
-    #expect(target(200, 401) == Revision(400), "live pairs, and a quarter of the rest")
+    #expect(target(200, 401) == Revision(500), "a quarter of the history goes")
     #expect(target(200, 600, isLeader: false) == nil, "the leader decides")
-    #expect(target(200, 601, isLeader: false) == Revision(400))
+    #expect(target(200, 601, isLeader: false) == Revision(500))
     #expect(target(1000, 0) == nil, "there is nothing to remove")
     #expect(target(1200, 15) == nil, "so little is not worth going through all keys")
     #expect(target(1200, 16) == Revision(1200))
@@ -35,8 +39,43 @@ struct SpaceCompactionTests {
 
   @Test func allHistoryIsRemovedWhenNoOlderRevisionWouldDo() {
     var policy = Self.policy
-    let target = policy.target(Self.seen(900, 90)) { _ in nil }
+    let target = policy.target(Self.seen(900, 90)) { _, _ in nil }
     #expect(target == Revision(1000))
+  }
+
+  @Test func aCompactionNeverPassesTheLastPut() {
+    var policy = Self.policy
+    var seen = Self.seen(900, 90)
+    seen.store.lastPut = Revision(990)
+    #expect(policy.target(seen) { _, _ in nil } == Revision(990))
+  }
+
+  @Test func theMemberWithTheLeastMemoryDecides() {
+    func target(history: Int, isLeader: Bool) -> Revision? {
+      var policy = Self.policy
+      var seen = Self.seen(0, 0)
+      seen.memoryBytesMax = 1300
+      seen.store.peak.memory = 100
+      seen.store.surplus.memory = history
+      seen.isLeader = isLeader
+      return policy.target(seen, revisionKeeping: Self.revision)
+    }
+    #expect(target(history: 400, isLeader: true) == nil)
+    #expect(target(history: 401, isLeader: true) == Revision(400))
+    #expect(target(history: 600, isLeader: false) == nil)
+    #expect(target(history: 601, isLeader: false) == Revision(400))
+  }
+
+  @Test func historyGoesWhenTheEstimatesAreTooLow() {
+    var policy = Self.policy
+    var seen = Self.seen(0, 0)
+    seen.memoryBytesMax = 1300
+    seen.store.keptMemoryBytes = 200
+    seen.isNearCeiling = true
+    seen.isRemoving = true
+    #expect(policy.target(seen, revisionKeeping: Self.revision) == nil)
+    seen.isRemoving = false
+    #expect(policy.target(seen, revisionKeeping: Self.revision) == Revision(100))
   }
 
   @Test func aLostProposalIsRepeatedAfterASecond() {
@@ -46,7 +85,7 @@ struct SpaceCompactionTests {
       _ = policy.takeCompletion(seen)
       return policy.target(seen, revisionKeeping: Self.revision)?.rawValue
     }
-    #expect(targets == [400, nil, 400])
+    #expect(targets == [500, nil, 500])
   }
 
   @Test func youngHistoryStaysWhileThereIsSpace() {
@@ -66,7 +105,7 @@ struct SpaceCompactionTests {
     #expect(target(250) == nil)
     // Up to the revision of a minute ago.
     #expect((138...140).contains(target(251)?.rawValue ?? 0))
-    #expect(target(501) == Revision(250), "whatever its age, since the space is needed")
+    #expect(target(501) == Revision(375), "whatever its age, since the space is needed")
   }
 
   /// Overwrites of little data never fill the store, without a request for a compaction.
@@ -94,12 +133,14 @@ struct SpaceCompactionTests {
   @Test func aProposalIsRepeatedOnlyWhileEntriesAreApplied() {
     var policy = CompactionPolicy(.space(bytesMax: 1000, retentionNanoseconds: 0))
     var seen = CompactionPolicy.Observation(now: 0, newest: Revision(50))
-    (seen.history, seen.awaitsFlush) = (900, true)
+    seen.store.surplus.file = 900
+    seen.store.lastPut = Revision(60)
+    seen.awaitsFlush = true
     var targets: [Revision?] = []
     for newest in [50, 50, 50, 60] as [Int64] {
       (seen.now, seen.newest) = (seen.now + 2_000_000_000, Revision(newest))
       _ = policy.takeCompletion(seen)
-      targets.append(policy.target(seen) { _ in nil })
+      targets.append(policy.target(seen) { _, _ in nil })
     }
     #expect(targets == [Revision(50), nil, nil, Revision(60)])
   }

@@ -257,6 +257,7 @@ let messageTypes: [(type: any Message.Type, descriptor: MessageDescriptor)] = [
   (Martletpb.SlowResponse.self, Martletpb.SlowResponse.View.descriptor),
   (Martletpb.SnapshotChunk.self, Martletpb.SnapshotChunk.View.descriptor),
   (Martletpb.SnapshotProgress.self, Martletpb.SnapshotProgress.View.descriptor),
+  (Martletpb.SpaceReport.self, Martletpb.SpaceReport.View.descriptor),
   (Martletpb.StandbyReport.self, Martletpb.StandbyReport.View.descriptor),
   (Martletpb.StandbyStatusRequest.self, Martletpb.StandbyStatusRequest.View.descriptor),
   (Martletpb.StandbyStatusResponse.self, Martletpb.StandbyStatusResponse.View.descriptor),

@@ -1,6 +1,7 @@
 import MartletFlags
 import MartletJSON
 import MartletKeyTools
+import MartletProto
 import MartletTerminal
 
 /// `usage`.
@@ -20,6 +21,9 @@ enum UsageCommand {
     )
   ]
 
+  /// Less history is not worth a remark.
+  private static let historyBytesMin: Int64 = 1 << 20
+
   private static func run(_ invocation: Invocation) async throws {
     let prefix = try invocation.optionalArgument("prefix")
     let flags = invocation.flags
@@ -35,15 +39,30 @@ enum UsageCommand {
         try await usage.read(connection, at: level.revision) { try work.advance($0, of: $1) }
         return usage
       }
+      // etcd has no such account, and a user may lack the permission.
+      var account = try? await connection.call(API.status)
+      if account?.dbSizeLive == 0, account?.dbSizeHistory == 0 { account = nil }
       if invocation.format == .json {
-        try printJSON(usage)
+        try printJSON(usage, account)
       } else {
         printTable(usage, invocation.printer)
+        if let account { printHistory(account) }
       }
     }
   }
 
-  private static func printJSON(_ usage: KeyUsage) throws {
+  /// The table is made from the current keys, so it lacks the history of deleted ones.
+  private static func printHistory(_ account: Etcdserverpb.StatusResponse) {
+    guard account.dbSizeHistory >= max(historyBytesMin, account.dbSizeLive / 10) else { return }
+    let live: String = ByteCount.text(account.dbSizeLive)
+    let history: String = ByteCount.text(account.dbSizeHistory)
+    Streams.warn(
+      "The whole store has \(live) of live data and \(history) of history, which includes deleted keys. "
+        + "To discard the history: martletctl compaction \(account.header?.revision ?? 0)"
+    )
+  }
+
+  private static func printJSON(_ usage: KeyUsage, _ account: Etcdserverpb.StatusResponse?) throws {
     func fields(_ sum: KeyUsage.Sum) -> [(name: String, value: JSONValue)] {
       [
         ("keys", .integer(sum.keys)), ("bytes", .integer(sum.bytes)),
@@ -53,10 +72,15 @@ enum UsageCommand {
     let entries = usage.entries.map { entry in
       JSONValue.object([("name", .bytes(entry.name))] + fields(entry.sum))
     }
+    let store: JSONValue? = account.map {
+      .object([
+        ("live_bytes", .integer($0.dbSizeLive)), ("history_bytes", .integer($0.dbSizeHistory)),
+      ])
+    }
     let value = JSONValue.object([
       ("entries", .array(entries)),
       ("others", .object([("entries", .integer(usage.otherCount))] + fields(usage.others))),
-      ("total", .object(fields(usage.total))),
+      ("total", .object(fields(usage.total))), ("store", store ?? .null),
     ])
     Streams.write(value.encoded(asText: true) + [UInt8(ascii: "\n")])
   }

@@ -238,8 +238,8 @@ static const martlet_field fields_29[] = {  // martletpb.AppliedEntriesResponse
 static const uint8_t lookup_29[] = {0, 1, 2, 3};
 
 static const martlet_field fields_30[] = {  // martletpb.BackupDescription
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[195], "start", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[195], "end", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[196], "start", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[196], "end", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "featureLevel", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "release", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
@@ -307,7 +307,7 @@ static const martlet_field fields_36[] = {  // martletpb.CredentialChange
   {5, MARTLET_STRING, 0, 0, NULL, "previousLineage", 0},
   {6, MARTLET_UINT64, 0, 0, NULL, "previousEpoch", 0},
   {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "certificates", 0},
-  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[196], "token", 0},
+  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[197], "token", 0},
   {9, MARTLET_STRING, 0, 0, NULL, "revokedSerial", 0},
   {10, MARTLET_STRING, 0, 0, NULL, "revokedUser", 0},
   {11, MARTLET_UINT64, 0, 0, NULL, "revokedTokenID", 0},
@@ -325,7 +325,7 @@ static const uint8_t lookup_37[] = {0, 1, 2};
 static const martlet_field fields_38[] = {  // martletpb.CredentialTable
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[112], "authorities", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "certificates", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[196], "tokens", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[197], "tokens", 0},
   {4, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[59], "users", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "requiresTokenRecords", 0},
   {6, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[50], "members", 0},

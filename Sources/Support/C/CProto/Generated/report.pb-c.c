@@ -31,6 +31,12 @@ void   martletpb__member_report__init
   static const Martletpb__MemberReport init_value = MARTLETPB__MEMBER_REPORT__INIT;
   *message = init_value;
 }
+void   martletpb__space_report__init
+                     (Martletpb__SpaceReport         *message)
+{
+  static const Martletpb__SpaceReport init_value = MARTLETPB__SPACE_REPORT__INIT;
+  *message = init_value;
+}
 void   martletpb__memory_report__init
                      (Martletpb__MemoryReport         *message)
 {
@@ -414,7 +420,7 @@ const ProtobufCMessageDescriptor martletpb__observed_member__descriptor =
   (ProtobufCMessageInit) martletpb__observed_member__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[40] =
+static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[41] =
 {
   {
     "leader_ID",
@@ -896,6 +902,18 @@ static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "space",
+    120,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemberReport, space),
+    &martletpb__space_report__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__member_report__field_indices_by_name[] = {
   19,   /* field[19] = advertised_peer_URLs */
@@ -935,11 +953,12 @@ static const unsigned martletpb__member_report__field_indices_by_name[] = {
   24,   /* field[24] = runs_in_pod */
   27,   /* field[27] = safeguards */
   32,   /* field[32] = settings */
+  40,   /* field[40] = space */
   16,   /* field[16] = standby */
   29,   /* field[29] = uncompared_IDs */
   25,   /* field[25] = unserved_client_URLs */
 };
-static const ProtobufCIntRange martletpb__member_report__number_ranges[9 + 1] =
+static const ProtobufCIntRange martletpb__member_report__number_ranges[10 + 1] =
 {
   { 1, 0 },
   { 40, 19 },
@@ -950,7 +969,8 @@ static const ProtobufCIntRange martletpb__member_report__number_ranges[9 + 1] =
   { 90, 33 },
   { 100, 35 },
   { 110, 36 },
-  { 0, 40 }
+  { 120, 40 },
+  { 0, 41 }
 };
 const ProtobufCMessageDescriptor martletpb__member_report__descriptor =
 {
@@ -960,11 +980,127 @@ const ProtobufCMessageDescriptor martletpb__member_report__descriptor =
   "Martletpb__MemberReport",
   "martletpb",
   sizeof(Martletpb__MemberReport),
-  40,
+  41,
   martletpb__member_report__field_descriptors,
   martletpb__member_report__field_indices_by_name,
-  9,  martletpb__member_report__number_ranges,
+  10,  martletpb__member_report__number_ranges,
   (ProtobufCMessageInit) martletpb__member_report__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__space_report__field_descriptors[7] =
+{
+  {
+    "live_bytes",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__SpaceReport, live_bytes),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "history_bytes",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__SpaceReport, history_bytes),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "live_memory_bytes",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__SpaceReport, live_memory_bytes),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "history_memory_bytes",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__SpaceReport, history_memory_bytes),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "memory_bytes_used",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__SpaceReport, memory_bytes_used),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "memory_bytes_max",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__SpaceReport, memory_bytes_max),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "is_memory_full",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__SpaceReport, is_memory_full),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__space_report__field_indices_by_name[] = {
+  1,   /* field[1] = history_bytes */
+  3,   /* field[3] = history_memory_bytes */
+  6,   /* field[6] = is_memory_full */
+  0,   /* field[0] = live_bytes */
+  2,   /* field[2] = live_memory_bytes */
+  5,   /* field[5] = memory_bytes_max */
+  4,   /* field[4] = memory_bytes_used */
+};
+static const ProtobufCIntRange martletpb__space_report__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 7 }
+};
+const ProtobufCMessageDescriptor martletpb__space_report__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.SpaceReport",
+  "SpaceReport",
+  "Martletpb__SpaceReport",
+  "martletpb",
+  sizeof(Martletpb__SpaceReport),
+  7,
+  martletpb__space_report__field_descriptors,
+  martletpb__space_report__field_indices_by_name,
+  1,  martletpb__space_report__number_ranges,
+  (ProtobufCMessageInit) martletpb__space_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor martletpb__memory_report__field_descriptors[10] =

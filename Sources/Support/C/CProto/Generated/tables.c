@@ -249,7 +249,7 @@ static const uint8_t lookup_46[] = {0, 1, 2, 3};
 static const martlet_field fields_47[] = {  // etcdserverpb.DeleteRangeResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "deleted", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[201], "prevKvs", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[202], "prevKvs", 0},
 };
 static const uint8_t lookup_47[] = {0, 1, 2, 3};
 
@@ -462,7 +462,7 @@ static const uint8_t lookup_83[] = {0, 1, 2, 3, 4, 5, 6};
 
 static const martlet_field fields_84[] = {  // etcdserverpb.PutResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "prevKv", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[202], "prevKv", 0},
 };
 static const uint8_t lookup_84[] = {0, 1, 2};
 
@@ -485,7 +485,7 @@ static const uint8_t lookup_85[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13
 
 static const martlet_field fields_86[] = {  // etcdserverpb.RangeResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[201], "kvs", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[202], "kvs", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "more", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "count", 0},
 };
@@ -593,7 +593,7 @@ static const martlet_field fields_101[] = {  // etcdserverpb.WatchResponse
   {5, MARTLET_INT64, 0, 0, NULL, "compactRevision", 0},
   {6, MARTLET_STRING, 0, 0, NULL, "cancelReason", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "fragment", 0},
-  {11, MARTLET_MESSAGE, 1, 0, &martlet_messages[200], "events", 0},
+  {11, MARTLET_MESSAGE, 1, 0, &martlet_messages[201], "events", 0},
 };
 static const uint8_t lookup_101[] = {0, 1, 2, 3, 4, 5, 6, 7, 0, 0, 0, 8};
 
@@ -681,7 +681,7 @@ static const uint8_t lookup_114[] = {0, 1, 2};
 static const martlet_field fields_115[] = {  // martletpb.BackupReport
   {1, MARTLET_STRING, 0, 0, NULL, "url", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isUploading", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[195], "latest", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[196], "latest", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "lagMilliseconds", 0},
   {5, MARTLET_STRING, 0, 0, NULL, "failure", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "needsBase", 0},
@@ -689,7 +689,7 @@ static const martlet_field fields_115[] = {  // martletpb.BackupReport
   {8, MARTLET_INT64, 0, 0, NULL, "heldBytesMax", 0},
   {9, MARTLET_UINT64, 0, 0, NULL, "keyFingerprint", 0},
   {10, MARTLET_INT64, 0, 0, NULL, "uploadIntervalMilliseconds", 0},
-  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "verification", 0},
+  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[200], "verification", 0},
   {21, MARTLET_BOOL, 0, 0, NULL, "lacksKey", 0},
   {22, MARTLET_STRING, 0, 0, NULL, "keyProblem", 0},
   {23, MARTLET_BOOL, 0, 0, NULL, "hasWrongTarget", 0},
@@ -699,7 +699,7 @@ static const martlet_field fields_115[] = {  // martletpb.BackupReport
 static const uint8_t lookup_115[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 0, 0, 0, 0, 0, 0, 0, 0, 0, 11, 12, 13, 14, 15, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 16};
 
 static const martlet_field fields_116[] = {  // martletpb.BackupVerification
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[195], "position", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[196], "position", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "baseIndex", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "limitation", 0},
@@ -907,7 +907,7 @@ static const uint8_t lookup_144[] = {0, 1, 2, 3, 4, 5};
 
 static const martlet_field fields_146[] = {  // martletpb.ListTokensResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[196], "tokens", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[197], "tokens", 0},
 };
 static const uint8_t lookup_146[] = {0, 1, 2};
 
@@ -978,7 +978,7 @@ static const martlet_field fields_153[] = {  // martletpb.MemberReport
   {14, MARTLET_STRING, 0, 0, NULL, "dataDirectory", 0},
   {15, MARTLET_STRING, 0, 0, NULL, "autoCompactionMode", 0},
   {16, MARTLET_MESSAGE, 0, 0, &martlet_messages[115], "backup", 0},
-  {17, MARTLET_MESSAGE, 0, 0, &martlet_messages[192], "standby", 0},
+  {17, MARTLET_MESSAGE, 0, 0, &martlet_messages[193], "standby", 0},
   {18, MARTLET_INT64, 0, 0, NULL, "auditLostLines", 0},
   {19, MARTLET_STRING, 0, 0, NULL, "auditFailure", 0},
   {40, MARTLET_STRING, 1, 0, NULL, "advertisedPeerURLs", 0},
@@ -1002,8 +1002,9 @@ static const martlet_field fields_153[] = {  // martletpb.MemberReport
   {111, MARTLET_UINT64, 0, 0, NULL, "recentCrashes", 0},
   {112, MARTLET_MESSAGE, 1, 0, &martlet_messages[129], "handshakeFailures", 0},
   {113, MARTLET_STRING, 1, 0, NULL, "failingTasks", 0},
+  {120, MARTLET_MESSAGE, 0, 0, &martlet_messages[192], "space", 0},
 };
-static const uint8_t lookup_153[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 20, 21, 22, 23, 24, 25, 26, 0, 0, 0, 27, 28, 0, 0, 0, 0, 0, 0, 0, 0, 29, 30, 0, 0, 0, 0, 0, 0, 0, 0, 31, 32, 0, 0, 0, 0, 0, 0, 0, 0, 33, 0, 0, 0, 0, 0, 0, 0, 0, 0, 34, 35, 0, 0, 0, 0, 0, 0, 0, 0, 36, 0, 0, 0, 0, 0, 0, 0, 0, 0, 37, 38, 39, 40};
+static const uint8_t lookup_153[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 20, 21, 22, 23, 24, 25, 26, 0, 0, 0, 27, 28, 0, 0, 0, 0, 0, 0, 0, 0, 29, 30, 0, 0, 0, 0, 0, 0, 0, 0, 31, 32, 0, 0, 0, 0, 0, 0, 0, 0, 33, 0, 0, 0, 0, 0, 0, 0, 0, 0, 34, 35, 0, 0, 0, 0, 0, 0, 0, 0, 36, 0, 0, 0, 0, 0, 0, 0, 0, 0, 37, 38, 39, 40, 0, 0, 0, 0, 0, 0, 41};
 
 static const martlet_field fields_154[] = {  // martletpb.MemberSettings
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
@@ -1078,7 +1079,7 @@ static const uint8_t lookup_164[] = {0, 1, 2};
 
 static const martlet_field fields_165[] = {  // martletpb.PromoteResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[192], "report", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[193], "report", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "revision", 0},
 };
 static const uint8_t lookup_165[] = {0, 1, 2, 3};
@@ -1139,9 +1140,9 @@ static const uint8_t lookup_173[] = {0, 1, 2, 3, 4, 5, 6};
 static const martlet_field fields_174[] = {  // martletpb.RevokeResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "certificates", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[196], "tokens", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[197], "tokens", 0},
   {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "derivedCertificates", 0},
-  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[196], "usedTokens", 0},
+  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[197], "usedTokens", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "includesCaller", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "includesRecoveryKey", 0},
 };
@@ -1270,10 +1271,21 @@ static const martlet_field fields_191[] = {  // martletpb.SlowResponse
 };
 static const uint8_t lookup_191[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_192[] = {  // martletpb.StandbyReport
+static const martlet_field fields_192[] = {  // martletpb.SpaceReport
+  {1, MARTLET_INT64, 0, 0, NULL, "liveBytes", 0},
+  {2, MARTLET_INT64, 0, 0, NULL, "historyBytes", 0},
+  {3, MARTLET_INT64, 0, 0, NULL, "liveMemoryBytes", 0},
+  {4, MARTLET_INT64, 0, 0, NULL, "historyMemoryBytes", 0},
+  {5, MARTLET_INT64, 0, 0, NULL, "memoryBytesUsed", 0},
+  {6, MARTLET_INT64, 0, 0, NULL, "memoryBytesMax", 0},
+  {7, MARTLET_BOOL, 0, 0, NULL, "isMemoryFull", 0},
+};
+static const uint8_t lookup_192[] = {0, 1, 2, 3, 4, 5, 6, 7};
+
+static const martlet_field fields_193[] = {  // martletpb.StandbyReport
   {1, MARTLET_STRING, 0, 0, NULL, "url", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[195], "applied", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[195], "available", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[196], "applied", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[196], "available", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "listedMillisecondsAgo", 0},
   {5, MARTLET_STRING, 0, 0, NULL, "failure", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "pollIntervalMilliseconds", 0},
@@ -1281,15 +1293,15 @@ static const martlet_field fields_192[] = {  // martletpb.StandbyReport
   {8, MARTLET_BOOL, 0, 0, NULL, "needsReload", 0},
   {40, MARTLET_STRING, 0, 0, NULL, "renewalFailure", 0},
 };
-static const uint8_t lookup_192[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9};
+static const uint8_t lookup_193[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9};
 
-static const martlet_field fields_194[] = {  // martletpb.StandbyStatusResponse
+static const martlet_field fields_195[] = {  // martletpb.StandbyStatusResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[192], "report", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[193], "report", 0},
 };
-static const uint8_t lookup_194[] = {0, 1, 2};
+static const uint8_t lookup_195[] = {0, 1, 2};
 
-static const martlet_field fields_195[] = {  // martletpb.StreamPosition
+static const martlet_field fields_196[] = {  // martletpb.StreamPosition
   {1, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "term", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "revision", 0},
@@ -1297,9 +1309,9 @@ static const martlet_field fields_195[] = {  // martletpb.StreamPosition
   {5, MARTLET_UINT64, 0, 0, NULL, "hash", 0},
   {6, MARTLET_INT64, 1, 0, NULL, "clockSetbacks", 0},
 };
-static const uint8_t lookup_195[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_196[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_196[] = {  // martletpb.TokenRecord
+static const martlet_field fields_197[] = {  // martletpb.TokenRecord
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "issued", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "expires", 0},
@@ -1310,42 +1322,42 @@ static const martlet_field fields_196[] = {  // martletpb.TokenRecord
   {8, MARTLET_BOOL, 0, 0, NULL, "isUsed", 0},
   {9, MARTLET_STRING, 0, 0, NULL, "member", 0},
 };
-static const uint8_t lookup_196[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
+static const uint8_t lookup_197[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
 
-static const martlet_field fields_197[] = {  // martletpb.TopRequest
+static const martlet_field fields_198[] = {  // martletpb.TopRequest
   {1, MARTLET_ENUM, 0, 0, NULL, "by", 0},
   {2, MARTLET_ENUM, 0, 0, NULL, "order", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "limit", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "depth", 0},
 };
-static const uint8_t lookup_197[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_198[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_198[] = {  // martletpb.TopResponse
+static const martlet_field fields_199[] = {  // martletpb.TopResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[148], "rows", 0},
   {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[148], "total", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "windowMilliseconds", 0},
   {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[159], "missing", 0},
 };
-static const uint8_t lookup_198[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_199[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_199[] = {  // martletpb.VerificationReport
+static const martlet_field fields_200[] = {  // martletpb.VerificationReport
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[116], "last", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "ageMilliseconds", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "intervalMilliseconds", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "doubt", 0},
   {5, MARTLET_UINT32, 0, 0, NULL, "failures", 0},
 };
-static const uint8_t lookup_199[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_200[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_200[] = {  // mvccpb.Event
+static const martlet_field fields_201[] = {  // mvccpb.Event
   {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "kv", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "prevKv", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[202], "kv", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[202], "prevKv", 0},
 };
-static const uint8_t lookup_200[] = {0, 1, 2, 3};
+static const uint8_t lookup_201[] = {0, 1, 2, 3};
 
-static const martlet_field fields_201[] = {  // mvccpb.KeyValue
+static const martlet_field fields_202[] = {  // mvccpb.KeyValue
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "createRevision", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "modRevision", 0},
@@ -1353,86 +1365,86 @@ static const martlet_field fields_201[] = {  // mvccpb.KeyValue
   {5, MARTLET_BYTES, 0, 0, NULL, "value", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_201[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_202[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_202[] = {  // v3electionpb.CampaignRequest
+static const martlet_field fields_203[] = {  // v3electionpb.CampaignRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "lease", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "value", 0},
 };
-static const uint8_t lookup_202[] = {0, 1, 2, 3};
+static const uint8_t lookup_203[] = {0, 1, 2, 3};
 
-static const martlet_field fields_203[] = {  // v3electionpb.CampaignResponse
+static const martlet_field fields_204[] = {  // v3electionpb.CampaignResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[204], "leader", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[205], "leader", 0},
 };
-static const uint8_t lookup_203[] = {0, 1, 2};
+static const uint8_t lookup_204[] = {0, 1, 2};
 
-static const martlet_field fields_204[] = {  // v3electionpb.LeaderKey
+static const martlet_field fields_205[] = {  // v3electionpb.LeaderKey
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "rev", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_204[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_205[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_205[] = {  // v3electionpb.LeaderRequest
+static const martlet_field fields_206[] = {  // v3electionpb.LeaderRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
 };
-static const uint8_t lookup_205[] = {0, 1};
+static const uint8_t lookup_206[] = {0, 1};
 
-static const martlet_field fields_206[] = {  // v3electionpb.LeaderResponse
+static const martlet_field fields_207[] = {  // v3electionpb.LeaderResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "kv", 0},
-};
-static const uint8_t lookup_206[] = {0, 1, 2};
-
-static const martlet_field fields_207[] = {  // v3electionpb.ProclaimRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[204], "leader", 0},
-  {2, MARTLET_BYTES, 0, 0, NULL, "value", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[202], "kv", 0},
 };
 static const uint8_t lookup_207[] = {0, 1, 2};
 
-static const martlet_field fields_208[] = {  // v3electionpb.ProclaimResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+static const martlet_field fields_208[] = {  // v3electionpb.ProclaimRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[205], "leader", 0},
+  {2, MARTLET_BYTES, 0, 0, NULL, "value", 0},
 };
-static const uint8_t lookup_208[] = {0, 1};
+static const uint8_t lookup_208[] = {0, 1, 2};
 
-static const martlet_field fields_209[] = {  // v3electionpb.ResignRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[204], "leader", 0},
+static const martlet_field fields_209[] = {  // v3electionpb.ProclaimResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
 static const uint8_t lookup_209[] = {0, 1};
 
-static const martlet_field fields_210[] = {  // v3electionpb.ResignResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+static const martlet_field fields_210[] = {  // v3electionpb.ResignRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[205], "leader", 0},
 };
 static const uint8_t lookup_210[] = {0, 1};
 
-static const martlet_field fields_211[] = {  // v3lockpb.LockRequest
+static const martlet_field fields_211[] = {  // v3electionpb.ResignResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+};
+static const uint8_t lookup_211[] = {0, 1};
+
+static const martlet_field fields_212[] = {  // v3lockpb.LockRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_211[] = {0, 1, 2};
+static const uint8_t lookup_212[] = {0, 1, 2};
 
-static const martlet_field fields_212[] = {  // v3lockpb.LockResponse
+static const martlet_field fields_213[] = {  // v3lockpb.LockResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "key", 0},
 };
-static const uint8_t lookup_212[] = {0, 1, 2};
+static const uint8_t lookup_213[] = {0, 1, 2};
 
-static const martlet_field fields_213[] = {  // v3lockpb.UnlockRequest
+static const martlet_field fields_214[] = {  // v3lockpb.UnlockRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
-};
-static const uint8_t lookup_213[] = {0, 1};
-
-static const martlet_field fields_214[] = {  // v3lockpb.UnlockResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
 static const uint8_t lookup_214[] = {0, 1};
 
-const unsigned martlet_message_count = 215;
+static const martlet_field fields_215[] = {  // v3lockpb.UnlockResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+};
+static const uint8_t lookup_215[] = {0, 1};
 
-const martlet_message martlet_messages[215] = {
+const unsigned martlet_message_count = 216;
+
+const martlet_message martlet_messages[216] = {
   {&authpb__permission__descriptor, fields_0, lookup_0, 4, 3},
   {&authpb__role__descriptor, fields_1, lookup_1, 3, 2},
   {&authpb__user__descriptor, fields_2, lookup_2, 5, 4},
@@ -1586,7 +1598,7 @@ const martlet_message martlet_messages[215] = {
   {&martletpb__member_credentials__descriptor, fields_150, lookup_150, 7, 6},
   {&martletpb__member_credentials_request__descriptor, fields_151, lookup_151, 4, 3},
   {&martletpb__member_group__descriptor, fields_152, lookup_152, 2, 1},
-  {&martletpb__member_report__descriptor, fields_153, lookup_153, 114, 40},
+  {&martletpb__member_report__descriptor, fields_153, lookup_153, 121, 41},
   {&martletpb__member_settings__descriptor, fields_154, lookup_154, 5, 4},
   {&martletpb__members_list_request__descriptor, NULL, NULL, 0, 0},
   {&martletpb__members_list_response__descriptor, fields_156, lookup_156, 3, 2},
@@ -1625,27 +1637,28 @@ const martlet_message martlet_messages[215] = {
   {&martletpb__slow_call__descriptor, fields_189, lookup_189, 14, 13},
   {&martletpb__slow_request__descriptor, fields_190, lookup_190, 2, 1},
   {&martletpb__slow_response__descriptor, fields_191, lookup_191, 5, 4},
-  {&martletpb__standby_report__descriptor, fields_192, lookup_192, 41, 9},
+  {&martletpb__space_report__descriptor, fields_192, lookup_192, 8, 7},
+  {&martletpb__standby_report__descriptor, fields_193, lookup_193, 41, 9},
   {&martletpb__standby_status_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__standby_status_response__descriptor, fields_194, lookup_194, 3, 2},
-  {&martletpb__stream_position__descriptor, fields_195, lookup_195, 7, 6},
-  {&martletpb__token_record__descriptor, fields_196, lookup_196, 10, 9},
-  {&martletpb__top_request__descriptor, fields_197, lookup_197, 5, 4},
-  {&martletpb__top_response__descriptor, fields_198, lookup_198, 6, 5},
-  {&martletpb__verification_report__descriptor, fields_199, lookup_199, 6, 5},
-  {&mvccpb__event__descriptor, fields_200, lookup_200, 4, 3},
-  {&mvccpb__key_value__descriptor, fields_201, lookup_201, 7, 6},
-  {&v3electionpb__campaign_request__descriptor, fields_202, lookup_202, 4, 3},
-  {&v3electionpb__campaign_response__descriptor, fields_203, lookup_203, 3, 2},
-  {&v3electionpb__leader_key__descriptor, fields_204, lookup_204, 5, 4},
-  {&v3electionpb__leader_request__descriptor, fields_205, lookup_205, 2, 1},
-  {&v3electionpb__leader_response__descriptor, fields_206, lookup_206, 3, 2},
-  {&v3electionpb__proclaim_request__descriptor, fields_207, lookup_207, 3, 2},
-  {&v3electionpb__proclaim_response__descriptor, fields_208, lookup_208, 2, 1},
-  {&v3electionpb__resign_request__descriptor, fields_209, lookup_209, 2, 1},
-  {&v3electionpb__resign_response__descriptor, fields_210, lookup_210, 2, 1},
-  {&v3lockpb__lock_request__descriptor, fields_211, lookup_211, 3, 2},
-  {&v3lockpb__lock_response__descriptor, fields_212, lookup_212, 3, 2},
-  {&v3lockpb__unlock_request__descriptor, fields_213, lookup_213, 2, 1},
-  {&v3lockpb__unlock_response__descriptor, fields_214, lookup_214, 2, 1},
+  {&martletpb__standby_status_response__descriptor, fields_195, lookup_195, 3, 2},
+  {&martletpb__stream_position__descriptor, fields_196, lookup_196, 7, 6},
+  {&martletpb__token_record__descriptor, fields_197, lookup_197, 10, 9},
+  {&martletpb__top_request__descriptor, fields_198, lookup_198, 5, 4},
+  {&martletpb__top_response__descriptor, fields_199, lookup_199, 6, 5},
+  {&martletpb__verification_report__descriptor, fields_200, lookup_200, 6, 5},
+  {&mvccpb__event__descriptor, fields_201, lookup_201, 4, 3},
+  {&mvccpb__key_value__descriptor, fields_202, lookup_202, 7, 6},
+  {&v3electionpb__campaign_request__descriptor, fields_203, lookup_203, 4, 3},
+  {&v3electionpb__campaign_response__descriptor, fields_204, lookup_204, 3, 2},
+  {&v3electionpb__leader_key__descriptor, fields_205, lookup_205, 5, 4},
+  {&v3electionpb__leader_request__descriptor, fields_206, lookup_206, 2, 1},
+  {&v3electionpb__leader_response__descriptor, fields_207, lookup_207, 3, 2},
+  {&v3electionpb__proclaim_request__descriptor, fields_208, lookup_208, 3, 2},
+  {&v3electionpb__proclaim_response__descriptor, fields_209, lookup_209, 2, 1},
+  {&v3electionpb__resign_request__descriptor, fields_210, lookup_210, 2, 1},
+  {&v3electionpb__resign_response__descriptor, fields_211, lookup_211, 2, 1},
+  {&v3lockpb__lock_request__descriptor, fields_212, lookup_212, 3, 2},
+  {&v3lockpb__lock_response__descriptor, fields_213, lookup_213, 3, 2},
+  {&v3lockpb__unlock_request__descriptor, fields_214, lookup_214, 2, 1},
+  {&v3lockpb__unlock_response__descriptor, fields_215, lookup_215, 2, 1},
 };

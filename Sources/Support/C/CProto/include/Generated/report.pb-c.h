@@ -24,6 +24,7 @@ typedef struct Martletpb__ClusterReportRequest Martletpb__ClusterReportRequest;
 typedef struct Martletpb__ClusterReportResponse Martletpb__ClusterReportResponse;
 typedef struct Martletpb__ObservedMember Martletpb__ObservedMember;
 typedef struct Martletpb__MemberReport Martletpb__MemberReport;
+typedef struct Martletpb__SpaceReport Martletpb__SpaceReport;
 typedef struct Martletpb__MemoryReport Martletpb__MemoryReport;
 typedef struct Martletpb__HandshakeFailure Martletpb__HandshakeFailure;
 typedef struct Martletpb__OperationReport Martletpb__OperationReport;
@@ -144,10 +145,27 @@ struct  Martletpb__MemberReport
   Martletpb__HandshakeFailure **handshake_failures;
   size_t n_failing_tasks;
   ProtobufCBinaryData *failing_tasks;
+  Martletpb__SpaceReport *space;
 };
 #define MARTLETPB__MEMBER_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__member_report__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0, 0,NULL, 0, 0, 0, {0,NULL}, 0, {0,NULL}, {0,NULL}, NULL, NULL, 0, {0,NULL}, NULL, 0,NULL, {0,NULL}, NULL, 0,NULL, 0,NULL, 0, {0,NULL}, {0,NULL}, 0, 0,NULL, NULL, 0,NULL, NULL, 0,NULL, {0,NULL}, 0,NULL, NULL, 0, 0,NULL, 0,NULL }
+    , 0, 0, 0, 0, 0, 0, 0, 0,NULL, 0, 0, 0, {0,NULL}, 0, {0,NULL}, {0,NULL}, NULL, NULL, 0, {0,NULL}, NULL, 0,NULL, {0,NULL}, NULL, 0,NULL, 0,NULL, 0, {0,NULL}, {0,NULL}, 0, 0,NULL, NULL, 0,NULL, NULL, 0,NULL, {0,NULL}, 0,NULL, NULL, 0, 0,NULL, 0,NULL, NULL }
+
+
+struct  Martletpb__SpaceReport
+{
+  ProtobufCMessage base;
+  int64_t live_bytes;
+  int64_t history_bytes;
+  int64_t live_memory_bytes;
+  int64_t history_memory_bytes;
+  int64_t memory_bytes_used;
+  int64_t memory_bytes_max;
+  protobuf_c_boolean is_memory_full;
+};
+#define MARTLETPB__SPACE_REPORT__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__space_report__descriptor) \
+    , 0, 0, 0, 0, 0, 0, 0 }
 
 
 struct  Martletpb__MemoryReport
@@ -314,6 +332,9 @@ void   martletpb__observed_member__init
 /* Martletpb__MemberReport methods */
 void   martletpb__member_report__init
                      (Martletpb__MemberReport         *message);
+/* Martletpb__SpaceReport methods */
+void   martletpb__space_report__init
+                     (Martletpb__SpaceReport         *message);
 /* Martletpb__MemoryReport methods */
 void   martletpb__memory_report__init
                      (Martletpb__MemoryReport         *message);
@@ -361,6 +382,9 @@ typedef void (*Martletpb__ObservedMember_Closure)
 typedef void (*Martletpb__MemberReport_Closure)
                  (const Martletpb__MemberReport *message,
                   void *closure_data);
+typedef void (*Martletpb__SpaceReport_Closure)
+                 (const Martletpb__SpaceReport *message,
+                  void *closure_data);
 typedef void (*Martletpb__MemoryReport_Closure)
                  (const Martletpb__MemoryReport *message,
                   void *closure_data);
@@ -404,6 +428,7 @@ extern const ProtobufCMessageDescriptor martletpb__cluster_report_request__descr
 extern const ProtobufCMessageDescriptor martletpb__cluster_report_response__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__observed_member__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__member_report__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__space_report__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__memory_report__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__handshake_failure__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__operation_report__descriptor;

@@ -1,0 +1,37 @@
+package import MartletBase
+
+/// How much of a member's memory its keys, their history and its leases may take.
+package struct MemoryAllowance: Equatable, Sendable {
+  /// For the data and for the work on it, which is either unflushed writes or one deletion of all keys.
+  private let bytes: Int
+  private let unflushedBytes: Int
+  /// By how much the data may exceed its limit until a compaction has freed memory.
+  package let slackBytes: Int
+
+  /// The process without data, including the pages of the program that it runs.
+  private static let processBytes: Int = 32 << 20
+  /// What a deletion needs for each key until it is flushed.
+  private static let deletionBytesPerKey: Int = 32
+
+  package init(bytes: Int, unflushedBytes: Int, slackBytes: Int) {
+    self.bytes = bytes
+    self.unflushedBytes = unflushedBytes
+    self.slackBytes = slackBytes
+  }
+
+  /// Nil if the budget has no limit. A sixteenth of the limit is left for caches and the log.
+  package init?(_ budget: MemoryBudget) {
+    guard let limit = budget.limitBytes, limit > 0 else { return nil }
+    let unflushedBytes: Int = budget.scaled(ReplicaConfiguration.storageBacklogBytesDefault)
+    self.init(
+      bytes: max(limit - Self.processBytes - limit / 16, limit / 4 + unflushedBytes),
+      unflushedBytes: unflushedBytes,
+      slackBytes: limit / 32 + budget.scaled(64 << 20)
+    )
+  }
+
+  /// The limit for the data of a store with this many live keys.
+  package func bytesMax(liveKeyCount: Int) -> Int {
+    max(1, bytes - max(unflushedBytes, liveKeyCount * Self.deletionBytesPerKey))
+  }
+}

@@ -1,0 +1,212 @@
+import MartletBase
+import MartletMVCC
+import MartletProto
+import MartletReplica
+import MartletSimulatedDisks
+import MartletStorage
+import Testing
+
+/// A member with a real store and little memory for its data.
+private final class SmallMember {
+  static let bytesMax: Int = 1 << 20
+  static let slackBytes: Int = 128 << 10
+
+  let member: DirectMember
+  private var queue: StoreQueue
+  private var keyCount: Int = 0
+
+  var account: MemoryAccount { member.machine.memoryAccount }
+  var store: Store { member.store }
+
+  init(quotaBytes: Int? = .max, bytesMax: Int = SmallMember.bytesMax) throws {
+    member = try DirectMember {
+      $0.compaction = quotaBytes.map { .space(bytesMax: $0, retentionNanoseconds: 0) }
+      $0.dataMemory = MemoryAllowance(
+        bytes: bytesMax,
+        unflushedBytes: 0,
+        slackBytes: Self.slackBytes
+      )
+    }
+    queue = StoreQueue(member.store, over: member.base, quotaBytes: nil, reservedBytes: 0)
+    member.lead()
+  }
+
+  /// Applies a request, and finishes the flushes and compactions that follow.
+  func apply(_ operation: ReplicatedOperation, _ request: some Message) {
+    member.propose(operation, request.encoded(), .none)
+    var isWorking: Bool = true
+    while isWorking {
+      for output in member.run() {
+        if let flush = output.flush { queue.add(flush) }
+        if output.hasCompaction { queue.compact() }
+      }
+      isWorking = queue.next != nil
+      if case .flushed(let mark) = queue.step() { member.machine.flushed(to: mark) }
+    }
+    member.machine.tick()
+    member.run()
+  }
+
+  /// Puts a hundred keys in one revision: new ones, or the hundred from `first` on.
+  func put(_ prefix: String, first: Int? = nil, valueBytes: Int = 0) {
+    let start: Int = first ?? keyCount
+    if first == nil { keyCount += 100 }
+    let value = [UInt8](repeating: 1, count: valueBytes)
+    let puts: [Etcdserverpb.RequestOp] = (start..<start + 100).map {
+      .init(
+        request: .requestPut(.init(key: Array("\(prefix)/\(1_000_000 + $0)".utf8), value: value))
+      )
+    }
+    apply(.txn, Etcdserverpb.TxnRequest(success: puts))
+  }
+
+  func delete(_ prefix: String) {
+    let request = Etcdserverpb.DeleteRangeRequest(
+      key: Array("\(prefix)/".utf8),
+      rangeEnd: Array("\(prefix)0".utf8)
+    )
+    apply(.deleteRange, request)
+  }
+
+  func compact() {
+    apply(.compaction, Etcdserverpb.CompactionRequest(revision: store.currentRevision.rawValue))
+  }
+
+  /// Repeats `step` until writes are rejected.
+  func fill(_ step: () -> Void) {
+    for _ in 0..<2000 where !account.isFull { step() }
+    #expect(account.isFull)
+  }
+}
+
+/// Compaction for memory, and the rejection of growth.
+struct MemoryAccountTests {
+  private static let longPrefix = String(repeating: "k", count: 100)
+
+  @Test func shortLivedKeysOfChangingLengthsLevelOff() throws {
+    let small = try SmallMember()
+    for round in 0..<240 {
+      let prefix = String(repeating: "k", count: 10 + round / 20 * 32)
+      small.put(prefix)
+      small.delete(prefix)
+      #expect(small.account.bytesReserved < SmallMember.bytesMax / 2 && !small.account.isFull)
+    }
+    #expect(small.account.historyBytes > SmallMember.bytesMax / 8, "the newer history stays")
+  }
+
+  @Test func aLeaderCompactsForThePeersThatCanHoldTheLiveKeys() throws {
+    let small = try SmallMember(bytesMax: 1 << 30)
+    small.member.machine.notePeerMemory(
+      [1, SmallMember.bytesMax].map { MemoryAllowance(bytes: $0, unflushedBytes: 0, slackBytes: 0) }
+    )
+    for _ in 0..<60 {
+      small.put(Self.longPrefix)
+      small.delete(Self.longPrefix)
+    }
+    let expected: Range<Int> = SmallMember.bytesMax / 8..<SmallMember.bytesMax / 2
+    #expect(expected.contains(small.account.historyBytes))
+  }
+
+  @Test func updatesOfFewKeysLevelOff() throws {
+    let small = try SmallMember(bytesMax: 256 << 10)
+    for _ in 0..<200 {
+      small.put("hot", first: 0)
+      #expect(small.account.bytesReserved < 192 << 10 && !small.account.isFull)
+    }
+  }
+
+  @Test func writesResumeAfterADeletion() throws {
+    let small = try SmallMember()
+    small.fill { small.put(Self.longPrefix) }
+    #expect(small.account.bytesUsed > SmallMember.bytesMax / 4 * 3)
+    let before: Revision = small.store.currentRevision
+    small.delete(Self.longPrefix)
+    #expect(!small.account.isFull && small.store.compactedRevision <= before)
+    for _ in 0..<40 {
+      small.put("other" + Self.longPrefix)
+      #expect(!small.account.isFull)
+    }
+    #expect(small.store.compactedRevision > before)
+  }
+
+  @Test func withoutAutomaticCompactionHistoryCounts() throws {
+    let small = try SmallMember(quotaBytes: nil)
+    small.fill {
+      small.put(Self.longPrefix)
+      small.delete(Self.longPrefix)
+    }
+    #expect(small.account.liveBytes == 0 && small.store.compactedRevision < Revision(1))
+    small.compact()
+    #expect(!small.account.isFull && small.account.bytesReserved < SmallMember.bytesMax / 8)
+  }
+
+  /// The keys stay in the index until there is a later revision to compact at, which takes a write.
+  @Test func aCompactionAtTheDeletionAdmitsWrites() throws {
+    let small = try SmallMember(quotaBytes: nil)
+    for _ in 0..<100 { small.put(Self.longPrefix) }
+    small.delete(Self.longPrefix)
+    #expect(small.account.isFull)
+    small.compact()
+    #expect(!small.account.isFull)
+    small.put("other")
+    #expect(small.account.isFull)
+    small.compact()
+    #expect(!small.account.isFull && small.account.bytesReserved < SmallMember.bytesMax / 8)
+  }
+
+  @Test func leasesCountUntilTheyEnd() throws {
+    let small = try SmallMember(bytesMax: 32 << 10)
+    var count: Int64 = 0
+    small.fill {
+      count += 1
+      small.apply(.leaseGrant, Etcdserverpb.LeaseGrantRequest(ttl: 3600, id: count))
+    }
+    for id in 1...count { small.apply(.leaseRevoke, Etcdserverpb.LeaseRevokeRequest(id: id)) }
+    #expect(!small.account.isFull)
+  }
+
+  /// The live keys take a share of the quota, and the history nearly its whole budget. With empty values, the tombstones take
+  /// almost as much as the keys.
+  @Test(arguments: [0, 200], [30, 80, 100])
+  func aDeletionAloneNeverCostsItsUndo(valueBytes: Int, livePercent: Int) throws {
+    let quota: Int = 1 << 20
+    let small = try SmallMember(quotaBytes: quota, bytesMax: 1 << 30)
+    let statistics: StoreStatistics = small.store.statistics
+    while statistics.liveSpace < quota / 100 * livePercent {
+      small.put("keys", valueBytes: valueBytes)
+    }
+    while statistics.historySpace < (quota - statistics.liveSpace) / 3 {
+      small.put("hot", first: 0)
+    }
+    let before: Revision = small.store.currentRevision
+    let compacted: Revision = small.store.compactedRevision
+    small.delete("keys")
+    #expect(small.store.compactedRevision == compacted)
+
+    while small.store.compactedRevision == compacted { small.put("hot", first: 0) }
+    if livePercent == 30 {
+      #expect(small.store.compactedRevision < before, "older history goes first")
+    }
+    for _ in 0..<200 where small.store.compactedRevision <= before { small.put("hot", first: 0) }
+    #expect(small.store.compactedRevision > before)
+  }
+
+  @Test(arguments: [32, 64, 128, 256, 1024, 16 << 10])
+  func theAllowanceLeavesRoomForADeletionOfAllKeys(mebibytes: Int) throws {
+    let limit: Int = mebibytes << 20
+    var configuration = ReplicaConfiguration(
+      memberID: .none,
+      epoch: 1,
+      loopCount: 1,
+      name: "m",
+      clientURLs: []
+    )
+    configuration.fit(to: MemoryBudget(limitBytes: limit))
+    let allowance = try #require(configuration.dataMemory)
+    let keyCount: Int = limit / 200
+    #expect(
+      allowance.bytesMax(liveKeyCount: keyCount) + 32 * keyCount + allowance.slackBytes < limit
+    )
+    #expect(allowance.bytesMax(liveKeyCount: 0) >= limit / (mebibytes < 128 ? 4 : 2))
+  }
+}

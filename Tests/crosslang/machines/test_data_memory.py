@@ -1,0 +1,211 @@
+"""Keys and their history never take a member beyond its memory limit. Needs root and cgroup v1."""
+
+import concurrent.futures
+import contextlib
+import os
+import time
+from collections.abc import Iterator
+
+import grpc
+import pytest
+from cluster_load import API, check_equal_stores, eventually, status
+from harness import STEADY, Cluster, Member
+from support.fixtures import api  # noqa: F401
+from support.memory_limit import confine, nested_group
+from support.status import Operator, Step
+
+pytestmark = [pytest.mark.root, pytest.mark.may_skip("cgroup")]
+
+MIB = 1 << 20
+FLAGS = ["--max-txn-ops=2000", STEADY]
+SPACE = [*FLAGS, "--auto-compaction-mode=space"]
+WRITER_COUNT = 4
+FULL = "database space exceeded"
+
+
+def field(number: int, content: bytes) -> bytes:
+    """A protobuf field of less than 16 KiB."""
+    size = len(content)
+    return bytes([number << 3 | 2, *([size] if size < 128 else [size & 127 | 128, size >> 7])]) + content
+
+
+class Writer:
+    """Puts ever new keys in transactions, which it encodes itself to keep up with the member."""
+
+    def __init__(self, channel: grpc.Channel, name: int, key_bytes: int):
+        self.call = channel.unary_unary("/etcdserverpb.KV/Txn")
+        self.name, self.key_bytes = name, key_bytes
+        self.key_count = min(1000, 200_000 // key_bytes)
+        self.suffixes = [(b"%04d" % number).ljust(key_bytes - 16, b"x") for number in range(self.key_count)]
+        self.framing = field(2, field(2, field(1, bytes(key_bytes))))[:-key_bytes]
+        self.batch = 0
+
+    def prefix(self, batch: int) -> bytes:
+        return b"k/%02d/%010d/" % (self.name, batch)
+
+    def write(self, deletes: bool) -> None:
+        """With `deletes`, the keys of the previous transaction go."""
+        self.batch += 1
+        head = self.framing + self.prefix(self.batch)
+        request = head + head.join(self.suffixes)
+        if deletes:
+            request += field(2, field(3, field(1, self.prefix(0)) + field(2, self.prefix(self.batch))))
+        self.call(request, timeout=60, wait_for_ready=True)
+
+
+def churn(api: API, members: list[Member], key_bytes: int, key_count: int) -> None:  # noqa: F811
+    """Creates and deletes keys. No write may fail."""
+    def run(name: int) -> None:
+        with api.patient(members[name % len(members)]) as channel:
+            writer = Writer(channel, name, key_bytes)
+            for _ in range(key_count // WRITER_COUNT // writer.key_count):
+                writer.write(deletes=True)
+    with concurrent.futures.ThreadPoolExecutor(WRITER_COUNT) as pool:
+        list(pool.map(run, range(WRITER_COUNT)))
+
+
+def fill(api: API, members: list[Member], key_bytes: int, deletes: bool = False) -> list[str]:  # noqa: F811
+    """Writes until each writer is rejected, and returns the errors."""
+    def run(name: int) -> str:
+        with api.patient(members[name % len(members)]) as channel, pytest.raises(grpc.RpcError) as rejection:
+            writer = Writer(channel, name, key_bytes)
+            for _ in range(512 * MIB // key_bytes // writer.key_count):
+                writer.write(deletes)
+        assert FULL in rejection.value.details()
+        return rejection.value.details()
+    with concurrent.futures.ThreadPoolExecutor(WRITER_COUNT) as pool:
+        return list(pool.map(run, range(WRITER_COUNT)))
+
+
+def run_release(member: Member) -> Member:
+    member.command = lambda: [f"{os.environ['MARTLET_0_6_0_BIN_DIR']}/martlet", *Member.command(member)[1:]]
+    return member
+
+
+@contextlib.contextmanager
+def limited(cluster: Cluster, mebibytes: list[int | None]) -> Iterator[Cluster]:
+    with contextlib.ExitStack() as stack:
+        for member, limit in zip(cluster.members, mebibytes, strict=True):
+            if limit:
+                confine(member, stack.enter_context(nested_group(limit * MIB)))
+        yield stack.enter_context(cluster)
+        assert [member.process.poll() for member in cluster.members] == [None] * len(mebibytes)
+
+
+def lead(api: API, cluster: Cluster, member: Member) -> None:  # noqa: F811
+    def move() -> bool:
+        with api.patient(cluster.leader()) as channel:
+            request = api.pb.MoveLeaderRequest(targetID=status(api, member).header.member_id)
+            api.grpc.MaintenanceStub(channel).MoveLeader(request, timeout=30)
+        return cluster.leader() is member
+    eventually("the leader moves", move)
+
+
+def delete_all(api: API, member: Member) -> int:  # noqa: F811
+    with api.patient(member) as channel:
+        kv = api.grpc.KVStub(channel)
+        assert kv.Range(api.pb.RangeRequest(key=b"k/", range_end=b"k0", limit=1), timeout=60).count > 0
+        return kv.DeleteRange(api.pb.DeleteRangeRequest(key=b"k/", range_end=b"k0"), timeout=60).header.revision
+
+
+@pytest.mark.parametrize(("mebibytes", "key_bytes", "key_count"), [
+    (128, 240, 500_000),
+    pytest.param(128, 48, 30_000_000, marks=pytest.mark.long),
+    pytest.param(1024, 48, 30_000_000, marks=pytest.mark.long),
+])
+def test_short_lived_keys(api, mebibytes, key_bytes, key_count):  # noqa: F811
+    with limited(Cluster("martlet", size=1, flags=SPACE), [mebibytes]) as cluster:
+        member, = cluster.members
+        churn(api, [member], key_bytes, key_count)
+        print("anonymous MiB:", member.anonymous_bytes() // MIB)
+        assert "NOSPACE" not in member.whole_log()
+        member.kill()
+        member.start()
+        report = Operator(member).wait_until_healthy()["members"][0]["report"]
+        assert report["space"]["history_memory_bytes"] > mebibytes * MIB // 16, "the newer history stays"
+
+
+@pytest.mark.parametrize("has_released_peers", [
+    False, pytest.param(True, marks=[pytest.mark.release("0.6.0"), pytest.mark.exhaustive])])
+def test_the_member_with_the_least_memory_decides(api, has_released_peers):  # noqa: F811
+    """It is a follower, and has no clients."""
+    cluster = Cluster("martlet", flags=SPACE)
+    *others, small = cluster.members
+    for member in others if has_released_peers else []:
+        run_release(member)
+    with limited(cluster, [None, None, 128]):
+        lead(api, cluster, others[0])
+        churn(api, others, 2000, 70_000)
+        assert "NOSPACE" not in small.whole_log()
+        fill(api, others, 2000)
+        problem = Operator(small).wait_for_problem("NOSPACE", "Nearly all of it is live data", "more memory")
+        assert problem["cause"] == f"keys and leases fill the memory of {small.name}"
+        assert all("fill the member's memory" in error for error in fill(api, [small], 2000))
+        delete_all(api, others[0])
+        Operator(small).wait_until_healthy()
+        churn(api, others, 2000, 4000)
+
+
+@pytest.mark.exhaustive
+def test_the_history_fits_a_member_that_is_down(api):  # noqa: F811
+    cluster = Cluster("martlet", flags=SPACE)
+    *others, small = cluster.members
+    with limited(cluster, [None, None, 128]):
+        lead(api, cluster, others[0])
+        # The leader asks for the limits every second.
+        time.sleep(6)
+        small.kill()
+        churn(api, others, 2000, 100_000)
+        small.start()
+        check_equal_stores(api, cluster.members)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("key_bytes", [48, 1000])
+def test_full_members_recover_after_a_deletion(api, key_bytes):  # noqa: F811
+    with limited(Cluster("martlet", flags=SPACE), [256] * 3) as cluster:
+        operator = Operator(cluster)
+        for _ in range(2):
+            fill(api, cluster.members, key_bytes)
+            print("anonymous MiB:", [member.anonymous_bytes() // MIB for member in cluster.members])
+            reports = [member["report"] for member in operator.status()["members"]]
+            assert all(report["space"]["live_memory_bytes"] > 150 * MIB for report in reports), reports
+            revision = delete_all(api, cluster.members[0])
+            operator.wait_until_healthy()
+            with api.patient(cluster.members[0]) as channel:
+                before = api.pb.RangeRequest(key=b"k/", range_end=b"k0", limit=1, revision=revision - 1)
+                assert api.grpc.KVStub(channel).Range(before, timeout=60).kvs
+
+
+def test_history_that_the_owner_does_not_compact(api):  # noqa: F811
+    with limited(Cluster("martlet", size=1, flags=FLAGS), [128]) as cluster:
+        member, = cluster.members
+        fill(api, [member], 2000, deletes=True)
+        eventually("a warning", lambda: "a compaction would free memory" in member.whole_log())
+        member.kill()
+        member.start(wait=False)
+        operator = Operator(member)
+        problem = operator.wait_for_problem("NOSPACE", "Discard the history")
+        Step(operator, **problem["steps"][0]).run()
+        operator.wait_until_healthy()
+        churn(api, [member], 2000, 20_000)
+
+
+@pytest.mark.long
+@pytest.mark.release("0.6.0")
+def test_a_directory_that_the_last_release_has_outgrown(api):  # noqa: F811
+    with nested_group() as group, contextlib.closing(run_release(Member("martlet", SPACE))) as member:
+        confine(member, group).start()
+        with api.channel(member) as channel, pytest.raises(grpc.RpcError):
+            writer = Writer(channel, 0, 48)
+            while True:
+                writer.write(deletes=True)
+                time.sleep(0.01)
+        assert member.process.wait(60) == -9
+        del member.command
+        confine(member, group).start(wait=False)
+        eventually("a compaction", lambda: member.process.poll() is not None
+                   or "finished scheduled compaction" in member.whole_log(), 120)
+        assert member.process.poll() is None, member.log()
+        Operator(member).wait_until_healthy()
+        churn(api, [member], 48, 2_000_000)
