@@ -3,6 +3,7 @@
 import concurrent.futures
 import contextlib
 import os
+import queue
 import time
 from collections.abc import Iterator
 
@@ -10,6 +11,8 @@ import grpc
 import pytest
 from cluster_load import API, check_equal_stores, eventually, status
 from harness import STEADY, Cluster, Member
+from semantics import CHANNEL_OPTIONS
+from support.bulk import field
 from support.fixtures import api  # noqa: F401
 from support.memory_limit import confine, nested_group
 from support.status import Operator, Step
@@ -21,12 +24,6 @@ FLAGS = ["--max-txn-ops=2000", STEADY]
 SPACE = [*FLAGS, "--auto-compaction-mode=space"]
 WRITER_COUNT = 4
 FULL = "database space exceeded"
-
-
-def field(number: int, content: bytes) -> bytes:
-    """A protobuf field of less than 16 KiB."""
-    size = len(content)
-    return bytes([number << 3 | 2, *([size] if size < 128 else [size & 127 | 128, size >> 7])]) + content
 
 
 class Writer:
@@ -108,6 +105,36 @@ def delete_all(api: API, member: Member) -> int:  # noqa: F811
         return kv.DeleteRange(api.pb.DeleteRangeRequest(key=b"k/", range_end=b"k0"), timeout=60).header.revision
 
 
+@contextlib.contextmanager
+def watching_all(api: API, member: Member) -> Iterator[Iterator[bytes]]:  # noqa: F811
+    """The encoded responses of a watch with `prev_kv`."""
+    requests: queue.Queue = queue.Queue()
+    create = api.pb.WatchCreateRequest(key=b"k/", range_end=b"k0", prev_kv=True, filters=["NOPUT"])
+    requests.put(api.pb.WatchRequest(create_request=create).SerializeToString())
+    with grpc.insecure_channel(member.endpoint, options=CHANNEL_OPTIONS) as channel:
+        responses = channel.stream_stream("/etcdserverpb.Watch/Watch")(iter(requests.get, None), timeout=600)
+        try:
+            assert api.pb.WatchResponse.FromString(next(responses)).created
+            yield responses
+        finally:
+            requests.put(None)
+
+
+def delete_all_under_watchers(api: API, members: list[Member], count: int) -> int:  # noqa: F811
+    with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(count) as pool:
+        with api.patient(members[0]) as channel:
+            everything = api.pb.RangeRequest(key=b"k/", range_end=b"k0", count_only=True)
+            key_count = api.grpc.KVStub(channel).Range(everything, timeout=60).count
+        watches = [stack.enter_context(watching_all(api, members[number % len(members)])) for number in range(count)]
+        futures = [pool.submit(next, responses) for responses in watches]
+        revision = delete_all(api, members[0])
+        while futures:
+            events = api.pb.WatchResponse.FromString(futures.pop().result()).events
+            assert len(events) == key_count and events[-1].kv.mod_revision == revision
+            assert events[-1].prev_kv.key == events[-1].kv.key
+        return revision
+
+
 @pytest.mark.parametrize(("mebibytes", "key_bytes", "key_count"), [
     (128, 240, 500_000),
     pytest.param(128, 48, 30_000_000, marks=pytest.mark.long),
@@ -170,11 +197,12 @@ def test_full_members_recover_after_a_deletion(api, key_bytes):  # noqa: F811
             print("anonymous MiB:", [member.anonymous_bytes() // MIB for member in cluster.members])
             reports = [member["report"] for member in operator.status()["members"]]
             assert all(report["space"]["live_memory_bytes"] > 150 * MIB for report in reports), reports
-            revision = delete_all(api, cluster.members[0])
+            revision = delete_all_under_watchers(api, cluster.members, 20)
             operator.wait_until_healthy()
             with api.patient(cluster.members[0]) as channel:
                 before = api.pb.RangeRequest(key=b"k/", range_end=b"k0", limit=1, revision=revision - 1)
                 assert api.grpc.KVStub(channel).Range(before, timeout=60).kvs
+        churn(api, cluster.members, key_bytes, 100_000)
 
 
 def test_history_that_the_owner_does_not_compact(api):  # noqa: F811
