@@ -21,7 +21,7 @@ package struct LoadedBase: Sendable {
     keys: [SecretKey],
     into file: any ReplayStorage,
     hasMemory: @escaping () -> Bool = { true },
-    progress: (_ storedBytes: Int) throws -> Void = { _ in }
+    progress: (_ storedBytes: Int) throws -> Void
   ) throws {
     let prefetcher = ObjectPrefetcher([base], from: store, keys: keys)
     func next() throws -> ObjectPrefetcher.Piece {

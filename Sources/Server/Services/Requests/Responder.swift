@@ -147,11 +147,7 @@ final class Responder: @unchecked Sendable {
 
   /// Whether a response that is made as a whole would leave half of the free memory.
   private static func hasMemory(for bytes: Int) -> Bool {
-    guard bytes > ResponseScheduler.responseBytes, let limit = MemoryBudget.process.limitBytes
-    else {
-      return true
-    }
-    return bytes <= (limit - Heap.anonymousBytes) / 2
+    bytes <= ResponseScheduler.responseBytes || bytes <= (FreeMemory.bytes ?? .max) / 2
   }
 
   /// Makes the flag that is set when the call of a read in the reader pool is cancelled.

@@ -26,7 +26,7 @@ final class SimulatedMember {
   let driver: ReplicaDriver
   let watches: SimulatedWatches
   let epoch: UInt64
-  private let thresholds: Thresholds.Member
+  let thresholds: Thresholds.Member
   /// The applied index of the store when it was opened.
   let restoredIndex: LogIndex
 
