@@ -246,7 +246,7 @@ extension MemberRuntime {
       try await StoreChecker(local, hasher: hasher).checkBeforeServing()
     }
     revocations?.update()
-    context.space.inheritAlarms()
+    context.space.willServe()
     logPublished()
     for warning in configuration.transportSecurityWarnings {
       context.logger.warning("\(warning)")

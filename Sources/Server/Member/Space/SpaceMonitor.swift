@@ -35,6 +35,7 @@ package final class SpaceMonitor: Sendable {
   private let alarms: Mutex<SpaceAlarmPolicy>
   private let published = Mutex<Shortage?>(nil)
   /// Wakes the thread before its next check. Closed when the job is cancelled.
+  private let compactedBeforeServing = Mutex<Revision?>(nil)
   private let wakeUps = Mailbox<Void>()
 
   package init(
@@ -130,11 +131,7 @@ package final class SpaceMonitor: Sendable {
   }
 
   private func reviewAlarms() {
-    guard alarms.withLock({ $0.hasInherited }) else {
-      // Entries that were in the log at the start may raise or disarm alarms.
-      member.replica.post(.whenUpToDate { [self] isCurrent in if isCurrent { inheritAlarms() } })
-      return
-    }
+    guard alarms.withLock({ $0.hasInherited }) else { return inheritAlarmsWhenUpToDate() }
     let seen = SpaceAlarmPolicy.Observation(
       alarms: raisedAlarms,
       isFull: quota.isFull,
@@ -152,12 +149,23 @@ package final class SpaceMonitor: Sendable {
     }
   }
 
-  /// Records the alarms that the member found at its start, except those of other members. Call it before clients are served, so
-  /// that their first compaction counts as a later one.
-  package func inheritAlarms() {
+  /// Call it before clients are served, so that their first compaction counts as one after the start.
+  package func willServe() {
+    compactedBeforeServing.withLock { $0 = store.compactedRevision }
+    if member.status.role.mayPropose { inheritAlarmsWhenUpToDate() }
+  }
+
+  /// Entries that were in the log at the start may raise or disarm alarms, and clients can be served before they are applied.
+  private func inheritAlarmsWhenUpToDate() {
+    member.replica.post(.whenUpToDate { [self] isCurrent in if isCurrent { inheritAlarms() } })
+  }
+
+  /// Records the alarms that the member found at its start, except those of other members.
+  private func inheritAlarms() {
     let members = member.status.memberList
     let found = raisedAlarms.filter { $0 == member.memberID || members[$0] == nil }
-    alarms.withLock { $0.inherit(found, compactedRevision: store.compactedRevision) }
+    let compacted: Revision = compactedBeforeServing.withLock { $0 } ?? store.compactedRevision
+    alarms.withLock { $0.inherit(found, compactedRevision: compacted) }
     wakeUps.post(())
   }
 
