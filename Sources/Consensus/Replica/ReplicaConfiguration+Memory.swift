@@ -9,7 +9,9 @@ extension ReplicaConfiguration {
   /// Shrinks every limit on memory to its share of the budget.
   package mutating func fit(to budget: MemoryBudget) {
     memtableBytesMax = max(budget.scaled(memtableBytesMax), Self.memtableBytesMin)
-    storageBacklogBytesMax = budget.scaled(storageBacklogBytesMax)
+    // A backlog takes its memory twice, because LMDB keeps the pages of its largest transaction.
+    let backlogShare: Int = max((budget.limitBytes ?? .max) / 32, 2 * Self.memtableBytesMin)
+    storageBacklogBytesMax = min(storageBacklogBytesMax, backlogShare)
     dataMemory = MemoryAllowance(budget)
     unappliedBytesMax = budget.scaled(unappliedBytesMax)
     heldProposalBytesMax = budget.scaled(heldProposalBytesMax)

@@ -22,6 +22,7 @@ package struct MemoryAllowance: Equatable, Sendable {
   /// Nil if the budget has no limit. A sixteenth of the limit is left for caches and the log.
   package init?(_ budget: MemoryBudget) {
     guard let limit = budget.limitBytes, limit > 0 else { return nil }
+    // The memtables, and the pages that LMDB keeps from its largest transaction.
     let unflushedBytes: Int = budget.scaled(ReplicaConfiguration.storageBacklogBytesDefault)
     self.init(
       bytes: max(limit - Self.processBytes - limit / 16, limit / 4 + unflushedBytes),
