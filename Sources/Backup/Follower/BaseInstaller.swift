@@ -39,13 +39,7 @@ struct BaseInstaller: Sendable {
 
   private func load(_ base: BackupObject, into file: any ReplayStorage) throws -> LoadedBase {
     var (lastBytes, nextReport) = (0, MonotonicTime.now)
-    return try LoadedBase(
-      base,
-      from: source.store,
-      keys: source.keys(),
-      into: file,
-      hasMemory: { feed.member.allowsSecondIndex }
-    ) { bytes in
+    func noteProgress(_ bytes: Int) throws {
       try feed.status.checkActive()
       if bytes > lastBytes { feed.status.noteActivity() }
       lastBytes = bytes
@@ -59,5 +53,13 @@ struct BaseInstaller: Sendable {
         ]
       )
     }
+    return try LoadedBase(
+      base,
+      from: source.store,
+      keys: source.keys(),
+      into: file,
+      hasMemory: { feed.member.allowsSecondIndex },
+      progress: noteProgress
+    )
   }
 }
