@@ -29,7 +29,9 @@ FULL = "database space exceeded"
 class Writer:
     """Puts ever new keys in transactions, which it encodes itself to keep up with the member."""
 
-    def __init__(self, channel: grpc.Channel, name: int, key_bytes: int):
+    def __init__(self, channel: grpc.Channel, name: int, key_bytes: int, follower: grpc.Channel | None = None):
+        """Each write waits until `follower` has applied it."""
+        self.read = follower and follower.unary_unary("/etcdserverpb.KV/Range")
         self.call = channel.unary_unary("/etcdserverpb.KV/Txn")
         self.name, self.key_bytes = name, key_bytes
         self.key_count = min(1000, 200_000 // key_bytes)
@@ -48,30 +50,48 @@ class Writer:
         if deletes:
             request += field(2, field(3, field(1, self.prefix(0)) + field(2, self.prefix(self.batch))))
         self.call(request, timeout=60, wait_for_ready=True)
+        if self.read:
+            self.read(field(1, b"any"), timeout=60, wait_for_ready=True)
 
 
-def churn(api: API, members: list[Member], key_bytes: int, key_count: int) -> None:  # noqa: F811
+def churn(api: API, members: list[Member], key_bytes: int, key_count: int,  # noqa: F811
+          follower: grpc.Channel | None = None) -> None:
     """Creates and deletes keys. No write may fail."""
     def run(name: int) -> None:
         with api.patient(members[name % len(members)]) as channel:
-            writer = Writer(channel, name, key_bytes)
+            writer = Writer(channel, name, key_bytes, follower)
             for _ in range(key_count // WRITER_COUNT // writer.key_count):
                 writer.write(deletes=True)
     with concurrent.futures.ThreadPoolExecutor(WRITER_COUNT) as pool:
         list(pool.map(run, range(WRITER_COUNT)))
 
 
-def fill(api: API, members: list[Member], key_bytes: int, deletes: bool = False) -> list[str]:  # noqa: F811
+def fill(api: API, members: list[Member], key_bytes: int, deletes: bool = False,  # noqa: F811
+         follower: grpc.Channel | None = None) -> list[str]:
     """Writes until each writer is rejected, and returns the errors."""
     def run(name: int) -> str:
         with api.patient(members[name % len(members)]) as channel, pytest.raises(grpc.RpcError) as rejection:
-            writer = Writer(channel, name, key_bytes)
+            writer = Writer(channel, name, key_bytes, follower)
             for _ in range(512 * MIB // key_bytes // writer.key_count):
                 writer.write(deletes)
         assert FULL in rejection.value.details()
         return rejection.value.details()
     with concurrent.futures.ThreadPoolExecutor(WRITER_COUNT) as pool:
         return list(pool.map(run, range(WRITER_COUNT)))
+
+
+def resume(api: API, members: list[Member], key_bytes: int, key_count: int,  # noqa: F811
+           follower: grpc.Channel | None = None) -> None:
+    """After a full member has recovered, it refuses writes again while they outrun the removal of the deleted keys."""
+    def attempt() -> bool:
+        try:
+            churn(api, members, key_bytes, key_count, follower)
+        except grpc.RpcError as error:
+            if FULL not in error.details():
+                raise RuntimeError(error.details()) from error
+            return False
+        return True
+    eventually("writes resume", attempt)
 
 
 def run_release(member: Member) -> Member:
@@ -155,22 +175,22 @@ def test_short_lived_keys(api, mebibytes, key_bytes, key_count):  # noqa: F811
 @pytest.mark.parametrize("has_released_peers", [
     False, pytest.param(True, marks=[pytest.mark.release("0.6.0"), pytest.mark.exhaustive])])
 def test_the_member_with_the_least_memory_decides(api, has_released_peers):  # noqa: F811
-    """It is a follower, and has no clients."""
+    """It is a follower, and no client writes there."""
     cluster = Cluster("martlet", flags=SPACE)
     *others, small = cluster.members
     for member in others if has_released_peers else []:
         run_release(member)
-    with limited(cluster, [None, None, 128]):
+    with limited(cluster, [None, None, 128]), api.patient(small) as follower:
         lead(api, cluster, others[0])
-        churn(api, others, 2000, 70_000)
+        churn(api, others, 2000, 70_000, follower)
         assert "NOSPACE" not in small.whole_log()
-        fill(api, others, 2000)
+        fill(api, others, 2000, follower=follower)
         problem = Operator(small).wait_for_problem("NOSPACE", "Nearly all of it is live data", "more memory")
         assert problem["cause"] == f"keys and leases fill the memory of {small.name}"
         assert all("fill the member's memory" in error for error in fill(api, [small], 2000))
         delete_all(api, others[0])
         Operator(small).wait_until_healthy()
-        churn(api, others, 2000, 4000)
+        resume(api, others, 2000, 4000, follower)
 
 
 @pytest.mark.exhaustive
@@ -202,7 +222,7 @@ def test_full_members_recover_after_a_deletion(api, key_bytes):  # noqa: F811
             with api.patient(cluster.members[0]) as channel:
                 before = api.pb.RangeRequest(key=b"k/", range_end=b"k0", limit=1, revision=revision - 1)
                 assert api.grpc.KVStub(channel).Range(before, timeout=60).kvs
-        churn(api, cluster.members, key_bytes, 100_000)
+        resume(api, cluster.members, key_bytes, 100_000)
 
 
 def test_history_that_the_owner_does_not_compact(api):  # noqa: F811
@@ -216,7 +236,7 @@ def test_history_that_the_owner_does_not_compact(api):  # noqa: F811
         problem = operator.wait_for_problem("NOSPACE", "Discard the history")
         Step(operator, **problem["steps"][0]).run()
         operator.wait_until_healthy()
-        churn(api, [member], 2000, 20_000)
+        resume(api, [member], 2000, 20_000)
 
 
 @pytest.mark.long
