@@ -65,7 +65,9 @@ package struct ArrivingStream: Sendable {
   /// Waits until `count` bytes are unread.
   private mutating func require(_ count: Int) async throws(RPCError) {
     guard unread.count < count else { return }
-    var gathered = [UInt8](unread)
+    var gathered: [UInt8] = []
+    gathered.reserveCapacity(count)
+    gathered += unread
     while gathered.count < count {
       guard let bytes = try await owner.call.next() else {
         throw .invalidResponse("unexpected EOF")

@@ -71,6 +71,8 @@ final class LocalStream: RequestOutput {
   }
 
   private func pass(_ bytes: UnsafeRawBufferPointer) {
+    // The caller copies them, and may gather a long message before it writes anything to its connection.
+    loop.noteTraffic(bytes: bytes.count)
     if call.takesParts { return call.received(bytes) }
     var rest = bytes
     while case .message(let message, _) = reader.next(from: &rest, messageBytesMax: .max) {
