@@ -58,7 +58,10 @@ final class LocalStream: RequestOutput {
   }
 
   private func passWaiting() {
-    while !isPaused, let bytes = waiting.first {
+    // A block of ordinary size is passed on at once, so that the memory guard sees its copy before the service sends to the next
+    // stream. Otherwise all watchers of one event would begin to gather it together.
+    let undividedBytesMax: Int = 4 << 20
+    while let bytes = waiting.first, !isPaused || (offset > 0 && bytes.count <= undividedBytesMax) {
       let piece = offset..<min(offset + Self.pieceBytes, bytes.count)
       bytes.withUnsafeBytes { pass(UnsafeRawBufferPointer(rebasing: $0[piece])) }
       offset = piece.upperBound
