@@ -52,7 +52,7 @@ final class ColdPreviousPairTests {
     }
   }
 
-  /// The events are short, so one scan would have room for all of them.
+  /// The events are short, so one scan would have capacity for all of them.
   @Test(arguments: [false, true])
   func aScanLoadsABoundedAmountOfPreviousPairs(isOneRevision: Bool) throws {
     let value = String(repeating: "v", count: 200_000)

@@ -29,7 +29,7 @@ struct DeferredPairs {
   private static let smallBytesMax = 16 << 10
 
   /// For a response that begins at `start`. Small pairs are written into it until the response has
-  /// `bytesMax` bytes, large ones until the whole reply has. Nil means that nobody reads the response.
+  /// `bytesMax` bytes, large ones until the whole reply has. Nil means that no client reads the response.
   init(start: Int = 0, bytesMax: Int? = nil) {
     self.start = start
     self.bytesMax = bytesMax

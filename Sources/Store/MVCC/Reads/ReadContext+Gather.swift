@@ -3,7 +3,7 @@ import MartletProto
 
 /// A pair of a range that is filtered or sorted, in 20 bytes. The pair itself is read again when it is sent.
 struct GatheredPair {
-  /// An `Int64` that needs no padding beside a `UInt32`.
+  /// An `Int64` that needs no padding next to a `UInt32`.
   private struct Halves {
     private let high: Int32
     private let low: UInt32

@@ -10,7 +10,7 @@ extension Store {
   /// Throws `.leaseNotFound`, `.keyNotFound` or `.limitExceeded`.
   ///
   /// Pairs beyond the first `pairBytesMax` bytes are encoded later: then the whole
-  /// response is in the pieces returned, and nothing is appended. Nil omits all pairs, for a response that nobody reads.
+  /// response is in the pieces returned, and nothing is appended. Nil omits all pairs, for a response that no client reads.
   @discardableResult
   package func put(
     _ request: Etcdserverpb.PutRequest.View,

@@ -2,7 +2,7 @@ import MartletBase
 import MartletProto
 import Synchronization
 
-// The pairs in the response to a change: previous pairs, and the ranges of a txn. They are omitted if nobody reads the response, as at
+// The pairs in the response to a change: previous pairs, and the ranges of a txn. They are omitted if no client reads the response, as at
 // every member but the one that received the request. Those that do not fit into the reply are only measured, and read later.
 extension Store {
   /// Appends the pairs of `span` that the next operation of `change` replaces or deletes.
