@@ -137,7 +137,7 @@ package final class JSONGatewayHandler: Sendable {
         let call: StreamingCall<RawMessage, RawMessage> = try await client.bidirectional(
           path,
           options: options,
-          division: .arrivals
+          division: StreamLines.division(for: method.response)
         )
         responses = call.responses
         sender = Self.send(first, then: messages, on: call)
@@ -146,7 +146,7 @@ package final class JSONGatewayHandler: Sendable {
           path,
           RawMessage(first ?? []),
           options: options,
-          division: .arrivals
+          division: StreamLines.division(for: method.response)
         )
         sender = nil
       }

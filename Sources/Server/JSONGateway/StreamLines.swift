@@ -15,9 +15,14 @@ struct StreamLines: Sendable {
 
   init(_ responses: ResponseStream<RawMessage>, of descriptor: MessageDescriptor) {
     self.descriptor = descriptor
+    messages = ArrivingStream(responses)
+  }
+
+  /// How a call must return responses of this type.
+  static func division(for descriptor: MessageDescriptor) -> ResponseDivision {
     // The services limit the messages of other streams, and do not always write their fields in order.
     let isWatch: Bool = descriptor.name == Etcdserverpb.WatchResponse.messageName
-    messages = ArrivingStream(responses, wholeBytesMax: isWatch ? Self.wholeBytesMax : .max)
+    return isWatch ? .longMessagesInParts(wholeBytesMax: wholeBytesMax) : .messages
   }
 
   /// Whether the last line is incomplete.
@@ -38,7 +43,7 @@ struct StreamLines: Sendable {
       converter = JSONPieceWriter(descriptor, length: length)
       writer.append(text: #"{"result":"#)
     case .part(let part, let isLast):
-      try converter?.append(part, to: &writer)
+      try converter?.append(part[...], to: &writer)
       guard isLast else { break }
       guard converter?.isComplete == true else { throw DecodeError.malformed }
       converter = nil

@@ -35,6 +35,30 @@ import Testing
     return outcome
   }
 
+  @Test(arguments: 0...5)
+  func onlyThePrefixOfALongMessageIsTaken(split: Int) {
+    let bytes: [UInt8] = Self.frame([1, 2]) + Self.frame([3, 4, 5])
+    var reader = MessageReader()
+    var taken: [[UInt8]] = []
+    var left: Int = 0
+    for piece in [bytes[..<(6 + split)], bytes[(6 + split)...]] {
+      piece.withUnsafeBytes { bytes in
+        var data = bytes
+        while taken.count < 2 {
+          if let prefix = reader.takePrefix(from: &data, ofMessageAbove: 2) {
+            taken.append(prefix)
+          } else if case .message(let message, _) = reader.next(from: &data, messageBytesMax: 9) {
+            taken.append([UInt8](message))
+          } else {
+            break
+          }
+        }
+        left += data.count
+      }
+    }
+    #expect(taken == [[1, 2], [0, 0, 0, 0, 3]] && left == 3 && reader.heldBytes == 0)
+  }
+
   static func frame(_ message: [UInt8], flag: UInt8 = 0) -> [UInt8] {
     let length = UInt32(message.count)
     return [flag] + [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: length >> $0) } + message

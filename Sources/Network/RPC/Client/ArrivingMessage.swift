@@ -19,7 +19,7 @@ package struct ArrivingMessage: Sendable {
     guard let part else { throw .noResponse }
     guard part.count >= MessageReader.prefixBytes else { throw .invalidResponse("unexpected EOF") }
     self.owner = owner
-    length = part[1..<MessageReader.prefixBytes].reduce(0) { $0 << 8 | Int($1) }
+    length = MessageReader.length(inPrefix: part)
     beginning = part[MessageReader.prefixBytes...]
     isWhole = part.count < owner.call.partBytes
     bytesLeft = length

@@ -14,7 +14,7 @@ package final class ClientCall: @unchecked Sendable {
   package let caller: CallerIdentity
   private let options: CallOptions
   private let inputBufferedBytesMax: Int
-  private let division: ResponseDivision
+  package let division: ResponseDivision
   /// Where requests go; nil before the call has begun and after it has ended.
   private var output: (any RequestOutput)?
   private var wasSent = false
@@ -51,9 +51,6 @@ package final class ClientCall: @unchecked Sendable {
   }
 
   deinit { caller.relayed?.add(-relayedBytes) }
-
-  /// Whether the response's data is received as it arrives, not divided into messages.
-  package var takesParts: Bool { division != .messages }
 
   /// The least length, in bytes, of the parts that `next` returns with `ResponseDivision.parts`. A shorter one is
   /// the last, and the call has ended well.
@@ -209,7 +206,7 @@ package final class ClientCall: @unchecked Sendable {
 
   package func received(_ message: UnsafeRawBufferPointer) {
     eventLoop.assertInEventLoop()
-    if takesParts, !inbox.isEmpty {
+    if division == .parts, !inbox.isEmpty {
       inbox[0].append(contentsOf: message)
     } else {
       inbox.append([UInt8](message))

@@ -13,7 +13,7 @@ package final class RelayedBytes: Sendable {
   /// About how much memory they take, in bytes.
   package var weight: Int { count.load(ordering: .relaxed) * Self.copyCount }
 
-  func add(_ bytes: Int) {
+  package func add(_ bytes: Int) {
     count.wrappingAdd(bytes, ordering: .relaxed)
   }
 }

@@ -1,8 +1,8 @@
 /// The units in which a call returns its response. Only calls that the process makes to itself can have others than messages.
-package enum ResponseDivision: Sendable {
+package enum ResponseDivision: Equatable, Sendable {
   case messages
   /// Parts of a least length, for an `ArrivingMessage`.
   case parts
-  /// Whatever has arrived, for an `ArrivingStream`.
-  case arrivals
+  /// Messages of up to `wholeBytesMax`, and for a longer one its gRPC prefix and then its parts. For an `ArrivingStream`.
+  case longMessagesInParts(wholeBytesMax: Int)
 }

@@ -58,6 +58,27 @@ package struct MessageReader: ~Copyable {
     return shared
   }
 
+  /// The length of the message whose prefix begins `bytes`.
+  package static func length(inPrefix bytes: [UInt8]) -> Int {
+    bytes[1..<prefixBytes].reduce(0) { $0 << 8 | Int($1) }
+  }
+
+  /// If `data` completes the prefix of a message of more than `bytesMax`, takes only that prefix and returns it. The caller must then
+  /// take the message's bytes itself.
+  package mutating func takePrefix(
+    from data: inout UnsafeRawBufferPointer,
+    ofMessageAbove bytesMax: Int
+  ) -> [UInt8]? {
+    if isDelivered { reset() }
+    let missing: Int = Self.prefixBytes - partial.count
+    guard missing > 0, data.count >= missing else { return nil }
+    let prefix: [UInt8] = [UInt8](partial.bytes) + data[..<missing]
+    guard Self.length(inPrefix: prefix) > bytesMax else { return nil }
+    reset()
+    data = UnsafeRawBufferPointer(rebasing: data[missing...])
+    return prefix
+  }
+
   /// Takes the next message off the front of `data`; call again until it answers `.needsMore`.
   package mutating func next(
     from data: inout UnsafeRawBufferPointer,

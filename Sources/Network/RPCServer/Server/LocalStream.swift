@@ -11,6 +11,12 @@ final class LocalStream: RequestOutput {
   private let id: CallID
   private let call: ClientCall
   private var reader = MessageReader()
+  /// What `reader` holds, as counted in the weight of the caller's connection.
+  private var gatheredBytes: Int = 0 {
+    didSet { caller.relayed?.add(gatheredBytes - oldValue) }
+  }
+  /// The rest of a message that the caller gets in parts.
+  private var longBytesLeft: Int = 0
   /// The data that the caller has not read yet: all but the first `offset` bytes.
   private var waiting: Deque<SharedBytes> = []
   private var offset = 0
@@ -27,10 +33,12 @@ final class LocalStream: RequestOutput {
     self.call = call
   }
 
+  deinit { caller.relayed?.add(-gatheredBytes) }
+
   var caller: CallerIdentity { call.caller }
 
   /// Whether each message is assembled in memory before the caller gets it.
-  var assemblesMessages: Bool { !call.takesParts }
+  var assemblesMessages: Bool { call.division == .messages }
 
   /// Whether the caller has taken everything.
   var isWritable: Bool { waiting.isEmpty }
@@ -58,10 +66,7 @@ final class LocalStream: RequestOutput {
   }
 
   private func passWaiting() {
-    // A block of ordinary size is passed on at once, so that the memory guard sees its copy before the service sends to the next
-    // stream. Otherwise all watchers of one event would begin to gather it together.
-    let undividedBytesMax: Int = 4 << 20
-    while let bytes = waiting.first, !isPaused || (offset > 0 && bytes.count <= undividedBytesMax) {
+    while !isPaused, let bytes = waiting.first {
       let piece = offset..<min(offset + Self.pieceBytes, bytes.count)
       bytes.withUnsafeBytes { pass(UnsafeRawBufferPointer(rebasing: $0[piece])) }
       offset = piece.upperBound
@@ -74,13 +79,34 @@ final class LocalStream: RequestOutput {
   }
 
   private func pass(_ bytes: UnsafeRawBufferPointer) {
-    // The caller copies them, and may gather a long message before it writes anything to its connection.
+    // They are copied, and a long message may be gathered before anything is written to a connection.
     loop.noteTraffic(bytes: bytes.count)
-    if call.takesParts { return call.received(bytes) }
-    var rest = bytes
-    while case .message(let message, _) = reader.next(from: &rest, messageBytesMax: .max) {
+    if call.division == .parts { return call.received(bytes) }
+    var rest: UnsafeRawBufferPointer = bytes
+    while passNext(from: &rest) {}
+    gatheredBytes = reader.heldBytes
+  }
+
+  /// Returns false when `rest` is used up.
+  private func passNext(from rest: inout UnsafeRawBufferPointer) -> Bool {
+    if longBytesLeft > 0 {
+      let count: Int = min(longBytesLeft, rest.count)
+      guard count > 0 else { return false }
+      call.received(UnsafeRawBufferPointer(rebasing: rest[..<count]))
+      rest = UnsafeRawBufferPointer(rebasing: rest[count...])
+      longBytesLeft -= count
+    } else if case .longMessagesInParts(let bytesMax) = call.division,
+      let prefix = reader.takePrefix(from: &rest, ofMessageAbove: bytesMax)
+    {
+      longBytesLeft = MessageReader.length(inPrefix: prefix)
+      prefix.withUnsafeBytes { call.received($0) }
+    } else {
+      guard case .message(let message, _) = reader.next(from: &rest, messageBytesMax: .max) else {
+        return false
+      }
       call.received(message)
     }
+    return true
   }
 
   // MARK: From the caller
