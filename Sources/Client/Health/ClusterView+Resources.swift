@@ -15,7 +15,7 @@ extension ClusterView {
     var problems = agreementProblems
     let disarm = "martletctl alarm disarm"
     if let names = names(with: .nospace) {
-      let short: MemberHealth? = voters.first { $0.report?.space?.isMemoryFull == true }
+      let short: MemberHealth? = shortOfMemory
       let cause: String = short.map { "keys and leases fill the memory of \($0.label)" } ?? ""
       var steps: [Remedy] = short.map(memorySteps) ?? quotaSteps(for: fullest?.report)
       steps.append(.init("Then disarm the alarm if it is still raised:", disarm))
@@ -60,6 +60,16 @@ extension ClusterView {
       )
     }
     return problems
+  }
+
+  /// The voter whose memory has raised NOSPACE. The leader may do so for one that is not quite full by its own account.
+  private var shortOfMemory: MemberHealth? {
+    if let full = voters.first(where: { $0.report?.space?.isMemoryFull == true }) { return full }
+    guard fullest == nil else { return nil }
+    return voters.first { voter in
+      guard let space = voter.report?.space, space.memoryBytesMax > 0 else { return false }
+      return space.memoryBytesUsed > space.memoryBytesMax / 100 * Int64(Self.quotaPercentMax)
+    }
   }
 
   /// The member with the largest share of its quota in use, if that is worth a warning.

@@ -6,12 +6,16 @@ extension ReplicaConfiguration {
   package static let memtableBytesMin = 1 << 20
   static let storageBacklogBytesDefault: Int = 256 << 20
 
+  /// A backlog takes its memory twice, because LMDB keeps the pages of its largest transaction.
+  static func storageBacklogBytesMax(for budget: MemoryBudget) -> Int {
+    let share: Int = max((budget.limitBytes ?? .max) / 32, 2 * memtableBytesMin)
+    return min(storageBacklogBytesDefault, share)
+  }
+
   /// Shrinks every limit on memory to its share of the budget.
   package mutating func fit(to budget: MemoryBudget) {
     memtableBytesMax = max(budget.scaled(memtableBytesMax), Self.memtableBytesMin)
-    // A backlog takes its memory twice, because LMDB keeps the pages of its largest transaction.
-    let backlogShare: Int = max((budget.limitBytes ?? .max) / 32, 2 * Self.memtableBytesMin)
-    storageBacklogBytesMax = min(storageBacklogBytesMax, backlogShare)
+    storageBacklogBytesMax = min(storageBacklogBytesMax, Self.storageBacklogBytesMax(for: budget))
     dataMemory = MemoryAllowance(budget)
     unappliedBytesMax = budget.scaled(unappliedBytesMax)
     heldProposalBytesMax = budget.scaled(heldProposalBytesMax)

@@ -55,7 +55,7 @@ package struct ReplicaConfiguration: Sendable {
   /// Applying waits for the flusher when memtables hold this many bytes together.
   package var storageBacklogBytesMax = Self.storageBacklogBytesDefault
 
-  /// Proposals are refused while this many bytes of committed entries wait to be applied.
+  /// Proposals and appends are refused while this many bytes of committed entries wait to be applied.
   package var unappliedBytesMax = 128 << 20
 
   /// Proposals are refused while this many bytes of them wait for a leader.

@@ -66,7 +66,8 @@ package final class ReplicaDriver {
       if case .diskFull = error { machine.flushFailedForSpace() }
       endFlushes(.failure(.storage(error)))
     case .compacted(let revision): machine.compacted(to: revision)
-    case .compactionFailed, .lacksRoom: break
+    case .compactionFailed: machine.compactionFailed()
+    case .lacksRoom: break
     }
   }
 

@@ -145,10 +145,12 @@ extension ReplicaMachine {
     batch.append(entry: entry.index, term: entry.term, kind: kind, data: data)
   }
 
-  /// Applies committed entries, a batch under one hold of the store's lock. Applying waits while
-  /// the flusher is far behind, so memory stays bounded.
+  /// Applying waits while flushes or the removal of compacted revisions are far behind, so that memory stays bounded.
+  var mustWaitToApply: Bool { hasFullBacklog || space.memory.awaitsRemoval }
+
+  /// Applies committed entries, a batch under one hold of the store's lock.
   private func applyPending(isInline: Bool, into output: inout ReplicaOutput) -> Bool {
-    guard !committed.entries.isEmpty, !hasFullBacklog, !isBroken else { return false }
+    guard !committed.entries.isEmpty, !mustWaitToApply, !isBroken else { return false }
     var count = 0
     var bytes = 0
     let isComparing = !isAlone
@@ -208,7 +210,7 @@ extension ReplicaMachine {
 
   /// Whether a full turn has work without any further input: entries that an inline turn has left, or expired leases.
   package var hasWorkForOwnThread: Bool {
-    (!committed.entries.isEmpty && !hasFullBacklog) || hasExpiryToPropose
+    (!committed.entries.isEmpty && !mustWaitToApply) || hasExpiryToPropose
   }
 
   /// Whether this member is the whole cluster.

@@ -198,6 +198,8 @@ package final class ReplicaMachine {
     checkBetweenTurns()
     if message.kind == .snapshot { throw .malformed }
     if message.kind == .propose { return receiveProposals(message) }
+    // The leader sends the entries again.
+    if message.kind == .app, !hasRoomForEntries { return }
     if message.kind == .timeoutNow, message.context == RaftMessage.contextChosen,
       message.term == raft.term
     {

@@ -29,7 +29,7 @@ extension MemberRuntime {
       OpenFilesMonitor(logger: local.logger).run,
       DiskGauges(member.directory, metrics: member.metrics).run,
       context.space.run,
-      PeerMemoryMonitor(member: local).run,
+      PeerMemoryMonitor(member: local, quota: member.quota).run,
       HeapShrinker().run,
       { [member] in await member.defragmenter.run(quota: member.quota) },
       StoreConverter(context.base, below: context.storage, of: local).run,

@@ -33,10 +33,11 @@ extension LeaseRegistry {
   package var memoryBytes: Int { withState { $0.memoryBytes } }
 
   /// The memory that the existing leases and their keys need, and `memoryBytes`. A lease counts thrice the size of its record: it is
-  /// also in a hash table and a heap, and a table that grows is copied.
+  /// also in a hash table and a heap, and a table that grows is copied. A key also counts what its revocation needs beyond a deletion.
   package var memory: (used: Int, reserved: Int) {
     withState { state in
-      let keyBytes: Int = state.keys.memoryBytes - state.keys.spareBytes
+      let revocationBytes: Int = 12 * state.keys.count
+      let keyBytes: Int = state.keys.memoryBytes - state.keys.spareBytes + revocationBytes
       return (3 * state.count * MemoryLayout<LeaseRecord>.stride + keyBytes, state.memoryBytes)
     }
   }

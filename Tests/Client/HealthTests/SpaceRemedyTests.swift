@@ -34,14 +34,16 @@ import Testing
     #expect(Assessment(view).commands.first == "martletctl compaction 42")
   }
 
-  @Test func anAlarmForMemoryNamesItsCause() throws {
+  /// The leader raises the alarm for a follower that is only nearly full.
+  @Test(arguments: [true, false])
+  func anAlarmForMemoryNamesItsCause(isFull: Bool) throws {
     var view = ClusterView("a", "b")
-    view.alarms = [.init(memberID: 102, alarm: .nospace)]
+    view.alarms = [.init(memberID: isFull ? 102 : 101, alarm: .nospace)]
     view.members[1].report?.space = .init(
       liveMemoryBytes: 71,
       memoryBytesUsed: 71,
       memoryBytesMax: 70,
-      isMemoryFull: true
+      isMemoryFull: isFull
     )
     let problem = try #require(Assessment(view).problems.first { $0.code == .alarmNoSpace })
     #expect(problem.cause == "keys and leases fill the memory of b")

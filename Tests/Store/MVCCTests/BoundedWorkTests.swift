@@ -63,7 +63,7 @@ struct BoundedWorkTests {
     #expect(try storedCount(harness) == 1)
   }
 
-  @Test func aResponseThatNobodyReadsHasNoPairs() throws {
+  @Test func aDiscardedResponseHasNoPairs() throws {
     let harness = try store(of: 50)
     let deletion = Pb.DeleteRangeRequest(
       key: Self.all.key,

@@ -80,20 +80,6 @@ def fill(api: API, members: list[Member], key_bytes: int, deletes: bool = False,
         return list(pool.map(run, range(WRITER_COUNT)))
 
 
-def resume(api: API, members: list[Member], key_bytes: int, key_count: int,  # noqa: F811
-           follower: grpc.Channel | None = None) -> None:
-    """After a full member has recovered, it refuses writes again while they outrun the removal of the deleted keys."""
-    def attempt() -> bool:
-        try:
-            churn(api, members, key_bytes, key_count, follower)
-        except grpc.RpcError as error:
-            if FULL not in error.details():
-                raise RuntimeError(error.details()) from error
-            return False
-        return True
-    eventually("writes resume", attempt)
-
-
 def run_release(member: Member) -> Member:
     member.command = lambda: [f"{os.environ['MARTLET_0_6_0_BIN_DIR']}/martlet", *Member.command(member)[1:]]
     return member
@@ -180,8 +166,12 @@ def test_the_member_with_the_least_memory_decides(api, has_released_peers):  # n
     *others, small = cluster.members
     for member in others if has_released_peers else []:
         run_release(member)
-    with limited(cluster, [None, None, 128]), api.patient(small) as follower:
+    with limited(cluster, [None, None, 128]), api.patient(small) as channel:
         lead(api, cluster, others[0])
+        # A leader of 0.6.0 does not know the follower's limit, so the follower must keep up to act in time.
+        follower = channel if has_released_peers else None
+        # The leader asks for the limits every second.
+        time.sleep(3)
         churn(api, others, 2000, 70_000, follower)
         assert "NOSPACE" not in small.whole_log()
         fill(api, others, 2000, follower=follower)
@@ -190,7 +180,7 @@ def test_the_member_with_the_least_memory_decides(api, has_released_peers):  # n
         assert all("fill the member's memory" in error for error in fill(api, [small], 2000))
         delete_all(api, others[0])
         Operator(small).wait_until_healthy()
-        resume(api, others, 2000, 4000, follower)
+        churn(api, others, 2000, 4000, follower)
 
 
 @pytest.mark.exhaustive
@@ -207,22 +197,25 @@ def test_the_history_fits_a_member_that_is_down(api):  # noqa: F811
         check_equal_stores(api, cluster.members)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("key_bytes", [48, 1000])
-def test_full_members_recover_after_a_deletion(api, key_bytes):  # noqa: F811
-    with limited(Cluster("martlet", flags=SPACE), [256] * 3) as cluster:
+@pytest.mark.parametrize(("limits", "key_bytes", "live_mebibytes", "watcher_count"), [
+    pytest.param([128], 48, 80, 2, marks=pytest.mark.exhaustive),
+    pytest.param([256] * 3, 48, 180, 20, marks=pytest.mark.long),
+    pytest.param([256] * 3, 1000, 190, 20, marks=pytest.mark.long),
+])
+def test_full_members_recover_after_a_deletion(api, limits, key_bytes, live_mebibytes, watcher_count):  # noqa: F811
+    with limited(Cluster("martlet", size=len(limits), flags=SPACE), limits) as cluster:
         operator = Operator(cluster)
         for _ in range(2):
             fill(api, cluster.members, key_bytes)
             print("anonymous MiB:", [member.anonymous_bytes() // MIB for member in cluster.members])
             reports = [member["report"] for member in operator.status()["members"]]
-            assert all(report["space"]["live_memory_bytes"] > 150 * MIB for report in reports), reports
-            revision = delete_all_under_watchers(api, cluster.members, 20)
+            assert all(report["space"]["live_memory_bytes"] > live_mebibytes * MIB for report in reports), reports
+            revision = delete_all_under_watchers(api, cluster.members, watcher_count)
             operator.wait_until_healthy()
             with api.patient(cluster.members[0]) as channel:
                 before = api.pb.RangeRequest(key=b"k/", range_end=b"k0", limit=1, revision=revision - 1)
                 assert api.grpc.KVStub(channel).Range(before, timeout=60).kvs
-        resume(api, cluster.members, key_bytes, 100_000)
+        churn(api, cluster.members, key_bytes, 100_000)
 
 
 def test_history_that_the_owner_does_not_compact(api):  # noqa: F811
@@ -236,7 +229,24 @@ def test_history_that_the_owner_does_not_compact(api):  # noqa: F811
         problem = operator.wait_for_problem("NOSPACE", "Discard the history")
         Step(operator, **problem["steps"][0]).run()
         operator.wait_until_healthy()
-        resume(api, [member], 2000, 20_000)
+        churn(api, [member], 2000, 20_000)
+
+
+def test_roles_have_a_share_of_the_memory(api):  # noqa: F811
+    with limited(Cluster("martlet", size=1, flags=FLAGS), [128]) as cluster:
+        member, = cluster.members
+        names = [f"{number:03d}".ljust(MIB // 2, "x") for number in range(300)]
+        with api.patient(member) as channel:
+            auth = api.grpc.AuthStub(channel)
+            with pytest.raises(grpc.RpcError) as rejection:
+                for name in names:
+                    auth.RoleAdd(api.pb.AuthRoleAddRequest(name=name), timeout=60)
+            assert FULL in rejection.value.details() and "users and roles" in rejection.value.details()
+            api.grpc.KVStub(channel).Put(api.pb.PutRequest(key=b"key"), timeout=60)
+            auth.RoleDelete(api.pb.AuthRoleDeleteRequest(role=names[0]), timeout=60)
+            auth.RoleAdd(api.pb.AuthRoleAddRequest(name=names[-1]), timeout=60)
+        member.kill()
+        member.start()
 
 
 @pytest.mark.long

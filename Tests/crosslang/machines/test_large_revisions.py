@@ -38,7 +38,7 @@ def fill(server: Server, count: int, size: int, lease: int = 0) -> None:
 
 @contextlib.contextmanager
 def watching(server: Server, **options) -> Iterator[WatchStream]:
-    """A watch on a connection of its own. Its window is fixed, so that it stalls while nobody reads."""
+    """A watch on a connection of its own. Its window is fixed, so that it stalls while the test does not read."""
     settings = [("grpc.max_receive_message_length", -1), ("grpc.use_local_subchannel_pool", 1),
                 ("grpc.http2.bdp_probe", 0)]
     with (grpc.insecure_channel(server.endpoint, options=settings) as channel,

@@ -5,7 +5,9 @@ import MartletRaft
 /// The log writes that are in flight, and what waits for them.
 struct LogWrites {
   /// The Readys whose writes are in flight, in order.
-  private var inFlight: [(sequence: UInt64, tick: UInt64)] = []
+  private var inFlight: [(sequence: UInt64, tick: UInt64, bytes: Int)] = []
+  /// The size of these writes.
+  private(set) var byteCount: Int = 0
   /// The sequence of the newest Ready, which may have had no write.
   private var lastSequence: UInt64 = 0
   /// Goes to the log with the next write. A new commit index alone is not worth a write.
@@ -39,7 +41,8 @@ struct LogWrites {
     guard ready.hasWrite, ready.mustSync || !ready.entriesToAppend.isEmpty else { return nil }
     let batch = makeBatch()
     if let hardState = unwrittenHardState.take() { batch.append(hardState: hardState) }
-    inFlight.append((ready.sequence, tick))
+    inFlight.append((ready.sequence, tick, batch.byteCount))
+    byteCount += batch.byteCount
     return ReplicaOutput.Write(batch: batch, mustSync: ready.mustSync, sequence: ready.sequence)
   }
 
@@ -48,6 +51,7 @@ struct LogWrites {
     if let oldest = inFlight.first, oldest.sequence <= sequence {
       pace.noteCompletion(since: oldest.tick, tick: tick)
     }
+    for write in inFlight where write.sequence <= sequence { byteCount -= write.bytes }
     inFlight.removeAll { $0.sequence <= sequence }
     return inFlight.first.map { $0.sequence - 1 } ?? lastSequence
   }

@@ -30,6 +30,7 @@ package struct CompactionPolicy {
     package var memoryBytesMax: Int?
     /// See `MemoryAccount`.
     package var isNearCeiling: Bool = false
+    package var isAtCeiling: Bool = false
     package var hasLeader = true
     package var isLeader = true
     /// Whether applying waits for the flusher, as it does after almost every turn while writes outrun the disk.
@@ -143,7 +144,9 @@ package struct CompactionPolicy {
       if seen.isNearCeiling, !seen.isRemoving {
         // The estimates are too low, so half of the history goes.
         let bytes: Int = (seen.store.live.memory + seen.store.keptMemoryBytes) / 2
-        target = max(target, revisionKeeping(bytes...bytes, .memory) ?? seen.newest)
+        let found: Revision = revisionKeeping(bytes...bytes, .memory) ?? seen.newest
+        // The deletions since the last put go only if no put would be accepted otherwise.
+        target = max(target, seen.isAtCeiling ? found : min(found, seen.store.lastPut))
       }
     }
     if target > max(seen.compacted, Revision(0)) { return target }

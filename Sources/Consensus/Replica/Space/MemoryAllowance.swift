@@ -11,7 +11,7 @@ package struct MemoryAllowance: Equatable, Sendable {
   /// The process without data, including the pages of the program that it runs.
   private static let processBytes: Int = 32 << 20
   /// What a deletion needs for each key until it is flushed.
-  private static let deletionBytesPerKey: Int = 32
+  private static let deletionBytesPerKey: Int = 16
 
   package init(bytes: Int, unflushedBytes: Int, slackBytes: Int) {
     self.bytes = bytes
@@ -23,7 +23,7 @@ package struct MemoryAllowance: Equatable, Sendable {
   package init?(_ budget: MemoryBudget) {
     guard let limit = budget.limitBytes, limit > 0 else { return nil }
     // The memtables, and the pages that LMDB keeps from its largest transaction.
-    let unflushedBytes: Int = budget.scaled(ReplicaConfiguration.storageBacklogBytesDefault)
+    let unflushedBytes: Int = 2 * ReplicaConfiguration.storageBacklogBytesMax(for: budget)
     self.init(
       bytes: max(limit - Self.processBytes - limit / 16, limit / 4 + unflushedBytes),
       unflushedBytes: unflushedBytes,

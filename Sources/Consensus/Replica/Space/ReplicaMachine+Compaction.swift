@@ -21,9 +21,10 @@ extension ReplicaMachine {
     seen.store = space.store
     seen.memoryBytesMax = space.indexBytesMax
     seen.isNearCeiling = space.memory.isNearCeiling
+    seen.isAtCeiling = space.memory.isAtCeiling
     seen.hasLeader = raft.leader != .none
     seen.isLeader = raft.role == .leader
-    seen.awaitsFlush = hasFullBacklog
+    seen.awaitsFlush = mustWaitToApply
     output.autoCompaction = compactionPolicy?.takeCompletion(seen)
     if let target = compactionPolicy?.target(seen, revisionKeeping: store.revision(keeping:of:)) {
       propose(.compaction, Etcdserverpb.CompactionRequest(revision: target.rawValue).encoded())
@@ -50,9 +51,15 @@ extension ReplicaMachine {
     }
   }
 
+  /// Reports that the removal of compacted revisions has failed, and will be repeated.
+  package func compactionFailed() {
+    space.hasRemovalFailed = true
+  }
+
   /// Reports that the background work has removed everything that compactions up to `revision` made
   /// obsolete.
   package func compacted(to revision: Revision) {
+    space.hasRemovalFailed = false
     let done = compactions.takeResponses(through: revision)
     for compaction in done {
       reply(to: compaction.handle) { reply in

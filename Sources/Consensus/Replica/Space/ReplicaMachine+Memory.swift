@@ -1,4 +1,4 @@
-import MartletBase
+package import MartletBase
 import MartletLease
 import MartletMVCC
 import MartletRaft
@@ -9,7 +9,8 @@ extension ReplicaMachine {
 
   /// Updates the account after entries were applied, and once in each tick, since compactions free memory in the background.
   func updateAccount() {
-    guard space.updated?.index != applied.index || space.updated?.tick != tickCount else { return }
+    let isCurrent: Bool = space.updated?.index == applied.index && space.updated?.tick == tickCount
+    guard !isCurrent || space.memory.awaitsRemoval else { return }
     space.updated = (applied.index, tickCount)
     space.store = store.account
     guard let allowance = configuration.dataMemory else { return }
@@ -19,6 +20,10 @@ extension ReplicaMachine {
     seen.leaseBytesReserved = leaseBytes.reserved
     if case .space = compactionPolicy?.mode { seen.compactsForSpace = true }
     seen.canCompact = store.compactedRevision < store.currentRevision
+    seen.isRemoving =
+      store.finishedCompaction < store.compactedRevision && !space.hasRemovalFailed
+      && !flushes.isStoreFull
+    seen.peerBytesMax = peerBytesMax
     space.memory.update(seen, allowance)
     space.indexBytesMax = indexBytesMax(beside: max(leaseBytes.used, leaseBytes.reserved))
     let dataBytes: Int = space.store.indexBytesUsed + leaseBytes.used
@@ -27,20 +32,39 @@ extension ReplicaMachine {
     space.memoryChanged?(space.memory, hasGrown)
   }
 
+  /// Whether a follower takes further entries. Only its leader's limits would bound those that it has yet to log, and nothing
+  /// those that it has yet to apply. The more memory the data takes, the fewer may wait.
+  var hasRoomForEntries: Bool {
+    let freeBytes: Int = space.memory.ceilingBytes - space.memory.bytesReserved
+    let share: Int = max(freeBytes / 8, 2 * ReplicaConfiguration.applyBatchBytesMax)
+    return committed.byteCount + logWrites.byteCount < min(share, configuration.unappliedBytesMax)
+  }
+
+  /// A leader rejects growth for the voters that it hears from, because one that lags would raise its own alarm too late. One that is
+  /// down must not stop the cluster's writes.
+  private var peerBytesMax: Int {
+    var least: Int = .max
+    for progress in raft.progress where !progress.isLearner && progress.isRecentlyActive {
+      guard let peer = space.peers[progress.id], peer.rejectsGrowth else { continue }
+      least = min(least, peer.allowance.bytesMax(liveKeyCount: space.store.liveKeyCount))
+    }
+    return least
+  }
+
   /// A leader also counts the peers with less memory, unless the live keys alone exceed that: no compaction would help them.
   private func indexBytesMax(beside leaseBytes: Int) -> Int {
     var least: Int = space.memory.bytesMax - leaseBytes
     guard raft.role == .leader else { return least }
-    for peer in space.peerAllowances {
-      let bytes: Int = peer.bytesMax(liveKeyCount: space.store.liveKeyCount) - leaseBytes
+    for peer in space.peers.values {
+      let bytes: Int = peer.allowance.bytesMax(liveKeyCount: space.store.liveKeyCount) - leaseBytes
       if bytes > space.store.peak.memory { least = min(least, bytes) }
     }
     return least
   }
 
-  /// Replaces the last known allowances of the other members, including learners and read replicas.
-  package func notePeerMemory(_ allowances: [MemoryAllowance]) {
-    space.peerAllowances = allowances
+  /// Replaces the last known memory of the other members, including learners and read replicas.
+  package func notePeerMemory(_ peers: [MemberID: PeerMemory]) {
+    space.peers = peers
   }
 
   /// `observer` is called in turns, with the account and with whether the data has grown.
@@ -56,10 +80,8 @@ extension ReplicaCall where Response == Bool {
 }
 
 extension ReplicaCall where Response == Void {
-  package static func notePeerMemory(limitBytes: [Int]) -> Self {
-    Self {
-      $0.notePeerMemory(limitBytes.compactMap { MemoryAllowance(MemoryBudget(limitBytes: $0)) })
-    }
+  package static func notePeerMemory(_ peers: [MemberID: PeerMemory]) -> Self {
+    Self { $0.notePeerMemory(peers) }
   }
 }
 
@@ -73,6 +95,8 @@ struct SpaceState {
   var dataBytes: Int?
   /// When the values above were updated.
   var updated: (index: LogIndex, tick: UInt64)?
-  var peerAllowances: [MemoryAllowance] = []
+  /// Whether the removal of compacted revisions has failed since it last finished. Applying must not wait for it then.
+  var hasRemovalFailed: Bool = false
+  var peers: [MemberID: PeerMemory] = [:]
   var memoryChanged: ((MemoryAccount, _ hasGrown: Bool) -> Void)?
 }

@@ -24,7 +24,8 @@ package struct RetentionLimits {
   }
 
   /// To be called after each step of the flush thread. `isBlocked` says whether a compaction waits for a pin, and `now` is
-  /// in nanoseconds. The wait ends early when the store has grown by a quarter of its free quota or half of its free memory, or the disk is full.
+  /// in nanoseconds. The wait ends early when the store has grown by a quarter of its free quota or half of its free memory, when
+  /// writes wait for the compaction, or when the disk is full.
   package mutating func mustRevokePins(
     isBlocked: Bool,
     bytesInUse: Int,
@@ -41,7 +42,7 @@ package struct RetentionLimits {
     waiting = start
     let growthMax = max(0, quotaBytes - start.bytesInUse) / 4
     let memoryGrowthMax: Int = max(0, memory.ceilingBytes - start.memoryBytes) / 2
-    return isDiskFull || bytesInUse - start.bytesInUse > growthMax
+    return isDiskFull || memory.awaitsRemoval || bytesInUse - start.bytesInUse > growthMax
       || memory.bytesReserved - start.memoryBytes > memoryGrowthMax
       || now - start.since >= Self.patienceNanoseconds
   }

@@ -72,7 +72,7 @@ package final class StoreQuota: Sendable {
   /// The replica's last account of the memory.
   package var memory: MemoryAccount { lastMemory.withLock { $0 } }
 
-  /// `memory.isFull`, without a lock.
+  /// `memory.rejectsGrowth`, without a lock.
   package var isMemoryFull: Bool { hasFullMemory.load(ordering: .relaxed) }
 
   /// `observer` is called whenever the data grows although the memory is full, as it does by the writes of other members' clients.
@@ -84,8 +84,9 @@ package final class StoreQuota: Sendable {
   /// See `ReplicaMachine.observeMemory`.
   package func note(_ memory: MemoryAccount, hasGrown: Bool) {
     lastMemory.withLock { $0 = memory }
-    if memory.isFull != isMemoryFull { hasFullMemory.store(memory.isFull, ordering: .relaxed) }
-    if memory.isFull, hasGrown { overflowObserver.withLock { $0 }?() }
+    let isFull: Bool = memory.rejectsGrowth
+    if isFull != isMemoryFull { hasFullMemory.store(isFull, ordering: .relaxed) }
+    if isFull, hasGrown { overflowObserver.withLock { $0 }?() }
   }
 
   /// Records the number of leases, which take space too.

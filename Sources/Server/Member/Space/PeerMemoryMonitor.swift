@@ -5,54 +5,65 @@ import MartletPeer
 import MartletProto
 import MartletRPC
 import MartletRPCServer
-import MartletReplica
+package import MartletReplica
 import MartletThreads
 
-/// Tells the replica the memory limits of the other members, so that a leader keeps no more history than they can hold.
+/// Tells the replica the memory limits of the other members, so that a leader keeps no more data than they can hold.
 ///
 /// A member that is down or far behind cannot ask for a compaction itself, so its last known limit counts until it is removed.
 /// Followers ask too, because any of them may lead by then.
 package struct PeerMemoryMonitor: Sendable {
+  private struct Limit: Equatable {
+    /// Nil if the member reports no limit.
+    let memory: PeerMemory?
+  }
+
   private let member: LocalMember
+  private let quota: StoreQuota
 
   private static let interval: Duration = .seconds(1)
   private static let timeout: Duration = .seconds(2)
   /// A limit changes only with a restart, so a known one is asked for once in this many intervals.
   private static let refreshRounds: Int = 60
 
-  package init(member: LocalMember) {
+  package init(member: LocalMember, quota: StoreQuota) {
     self.member = member
+    self.quota = quota
   }
 
   /// Runs until the task is cancelled.
   package func run() async {
-    var limits: [MemberID: Int] = [:]
+    var known: [MemberID: Limit] = [:]
     var round: Int = 0
     while await Task.pause(for: Self.interval) {
       round += 1
       guard member.status.role.mayContactPeers, member.status.hasLeader else { continue }
-      var found: [MemberID: Int] = [:]
+      var found: [MemberID: Limit] = [:]
       for other in member.status.memberList.members where other.id != member.memberID {
-        found[other.id] = limits[other.id]
-        guard limits[other.id] == nil || round % Self.refreshRounds == 0 else { continue }
-        if let limit = await limitBytes(of: other.id) { found[other.id] = limit }
+        found[other.id] = known[other.id]
+        // An operator who has added memory waits for the alarm to clear.
+        let isDue: Bool = round % Self.refreshRounds == 0 || quota.memory.isPeerFull
+        guard known[other.id] == nil || isDue else { continue }
+        if let limit = await limit(of: other.id) { found[other.id] = limit }
       }
-      guard found != limits else { continue }
-      limits = found
-      await member.replica.call(.notePeerMemory(limitBytes: limits.values.sorted()))
+      guard found != known else { continue }
+      known = found
+      await member.replica.call(.notePeerMemory(known.compactMapValues(\.memory)))
     }
   }
 
-  /// 0 if the member reports no limit, and nil if it does not respond.
-  private func limitBytes(of id: MemberID) async -> Int? {
+  /// Nil if the member does not respond.
+  private func limit(of id: MemberID) async -> Limit? {
     do throws(RPCError) {
       let report: Martletpb.MemberReport = try await member.peers.call(id, timeout: Self.timeout) {
         (peer, options) async throws(RPCError) in
         try await peer.report(Martletpb.MemberReportRequest(), options: options)
       }
-      return Int(report.memory?.limitBytes ?? 0)
+      let budget = MemoryBudget(limitBytes: Int(report.memory?.limitBytes ?? 0))
+      let rejectsGrowth: Bool = report.space != nil
+      return Limit(memory: MemoryAllowance(budget).map { .init($0, rejectsGrowth: rejectsGrowth) })
     } catch {
-      return error.status.code == .unimplemented ? 0 : nil
+      return error.status.code == .unimplemented ? Limit(memory: nil) : nil
     }
   }
 }

@@ -34,8 +34,8 @@ package final class SpaceMonitor: Sendable {
   private let dataDirectory: String
   private let alarms: Mutex<SpaceAlarmPolicy>
   private let published = Mutex<Shortage?>(nil)
-  /// Wakes the thread before its next check. Closed when the job is cancelled.
   private let compactedBeforeServing = Mutex<Revision?>(nil)
+  /// Wakes the thread before its next check. Closed when the job is cancelled.
   private let wakeUps = Mailbox<Void>()
 
   package init(
@@ -86,7 +86,7 @@ package final class SpaceMonitor: Sendable {
     else { return }
     if quota.isMemoryFull {
       member.logger.warning(
-        "keys and leases fill the memory; raising the NOSPACE alarm",
+        "keys and leases fill \(filledMemory); raising the NOSPACE alarm",
         metadata: Self.fields(quota.memory)
       )
     } else {
@@ -101,7 +101,11 @@ package final class SpaceMonitor: Sendable {
 
   /// What follows etcd's text in the error of a rejected write; nil if the quota is the cause.
   package var refusalDetails: String? {
-    quota.isMemoryFull ? "keys and leases fill the member's memory; see `martletctl status`" : nil
+    quota.isMemoryFull ? "keys and leases fill \(filledMemory); see `martletctl status`" : nil
+  }
+
+  private var filledMemory: String {
+    quota.memory.isFull ? "the member's memory" : "another member's memory"
   }
 
   package var report: Martletpb.SpaceReport {

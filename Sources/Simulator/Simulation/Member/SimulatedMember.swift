@@ -179,7 +179,8 @@ final class SimulatedMember {
       name: node.name,
       clientURLs: ["http://\(node.name):2379"]
     )
-    simulation.thresholds.limit(&configuration)
+    // The members differ in their memory.
+    simulation.thresholds.limit(&configuration, memoryBytes: (3 << 10) << (node.number % 3))
     configuration.leaseExtensionNanoseconds = electionNanoseconds
     configuration.ticksPerSecond = Int(1_000_000_000 / Simulation.tickNanoseconds)
     configuration.catchUpEntriesMax = simulation.catchUpEntriesMax
@@ -190,13 +191,6 @@ final class SimulatedMember {
     }
     configuration.promotesLearners = simulation.promotesLearners
     configuration.compaction = node.isStandby ? nil : simulation.compactionMode
-    // The members differ in their memory. The ceiling is out of reach, because it depends on the size of the system's pages.
-    let memoryBytes: Int = (3 << 10) << (node.number % 3)
-    configuration.dataMemory = MemoryAllowance(
-      bytes: memoryBytes,
-      unflushedBytes: 0,
-      slackBytes: 1 << 30
-    )
     return configuration
   }
 

@@ -66,7 +66,7 @@ struct Thresholds {
     return choose(false, true) ? MemoryDisk.Content(encoding: encoding) : MemoryDisk.Content()
   }
 
-  mutating func limit(_ replica: inout ReplicaConfiguration) {
+  mutating func limit(_ replica: inout ReplicaConfiguration, memoryBytes: Int) {
     replica.memtableBytesMax = choose(2 << 10, 256, 16 << 10)
     replica.storageBacklogBytesMax = replica.memtableBytesMax * choose(3, 2, 20)
     replica.unappliedBytesMax = choose(16 << 10, 1 << 10)
@@ -82,6 +82,13 @@ struct Thresholds {
     replica.raft.inflightMessagesMax = choose(replica.raft.inflightMessagesMax, 2)
     replica.raft.inflightBytesMax = choose(replica.raft.inflightBytesMax, 4 << 10)
     replica.raft.committedBytesMax = choose(replica.raft.committedBytesMax, 256)
+    // The ceiling is either out of reach or always exceeded, because the reserved memory depends on the size of the system's pages.
+    let slackBytes: Int = choose(1 << 30, 1 << 30, 1 << 30, 1 << 30, 0)
+    replica.dataMemory = MemoryAllowance(
+      bytes: slackBytes == 0 ? 1 : memoryBytes,
+      unflushedBytes: 0,
+      slackBytes: slackBytes
+    )
   }
 
   private mutating func choose<Value>(_ choices: Value...) -> Value {

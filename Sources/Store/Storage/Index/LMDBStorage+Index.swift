@@ -7,7 +7,7 @@ extension LMDBStorage {
   /// so that the index gains on any writes. Commits wait meanwhile. The upper bound is twice a replica's largest commit.
   private static let indexStepBytes: ClosedRange<Int> = (16 << 20)...(512 << 20)
   /// A transaction keeps its pages in memory, and the index of long keys is nearly as large as their records.
-  private static let firstIndexStepBytes: Int = MemoryBudget.process.scaled(128 << 20)
+  private static let firstIndexStepBytes: Int = MemoryBudget.process.scaled(32 << 20)
 
   package var indexBytes: Int { published.withLock { $0.summary.index?.space ?? 0 } }
 

@@ -18,6 +18,8 @@ final class DirectCluster {
     /// Whether writes hang, so that none becomes durable.
     var hasHungDisk = false
     var undurable: [UInt64] = []
+    /// The flush that the replica has asked for. Only `finishFlush` performs it.
+    var flush: ReplicaOutput.Flush?
     var answers: [(call: UInt64, error: RequestError?)] = []
     var readyReads: [UInt64] = []
     var lostReads: [UInt64] = []
@@ -117,6 +119,7 @@ final class DirectCluster {
     let output = node.machine.turn()
     node.undurable += output.writes.map(\.sequence)
     wires += output.messages.filter { !isLost($0) }
+    node.flush = output.flush ?? node.flush
     node.readyReads += output.readyReads
     node.lostReads += output.lostReads
     node.notDone += output.proposalsNotDone
@@ -139,6 +142,13 @@ final class DirectCluster {
     guard !node.hasHungDisk, let last = node.undurable.last else { return }
     node.undurable = []
     node.machine.persisted(through: last)
+  }
+
+  func finishFlush(of node: Node) throws {
+    guard let flush = node.flush.take() else { return }
+    try flush.job.run()
+    node.store.finish(flush.job)
+    node.machine.flushed(to: flush.mark)
   }
 
   /// Lets all nodes take turns, sync and receive messages until nothing is left to do.

@@ -47,6 +47,15 @@ private final class SmallMember {
     member.run()
   }
 
+  /// Does not run the flushes and compactions that follow.
+  func applyWithoutStoreWork(_ operation: ReplicatedOperation, _ request: some Message) {
+    member.propose(operation, request.encoded(), .none)
+    for output in member.run() {
+      if let flush = output.flush { queue.add(flush) }
+      if output.hasCompaction { queue.compact() }
+    }
+  }
+
   /// Puts a hundred keys in one revision: new ones, or the hundred from `first` on.
   func put(_ prefix: String, first: Int? = nil, valueBytes: Int = 0) {
     let start: Int = first ?? keyCount
@@ -79,6 +88,13 @@ private final class SmallMember {
   }
 }
 
+extension PeerMemory {
+  fileprivate init(bytes: Int, rejectsGrowth: Bool = true) {
+    let allowance = MemoryAllowance(bytes: bytes, unflushedBytes: 0, slackBytes: 0)
+    self.init(allowance, rejectsGrowth: rejectsGrowth)
+  }
+}
+
 /// Compaction for memory, and the rejection of growth.
 struct MemoryAccountTests {
   private static let longPrefix = String(repeating: "k", count: 100)
@@ -96,15 +112,74 @@ struct MemoryAccountTests {
 
   @Test func aLeaderCompactsForThePeersThatCanHoldTheLiveKeys() throws {
     let small = try SmallMember(bytesMax: 1 << 30)
-    small.member.machine.notePeerMemory(
-      [1, SmallMember.bytesMax].map { MemoryAllowance(bytes: $0, unflushedBytes: 0, slackBytes: 0) }
-    )
+    small.member.machine.notePeerMemory([
+      MemberID(1): PeerMemory(bytes: 1),
+      MemberID(2): PeerMemory(bytes: SmallMember.bytesMax),
+    ])
     for _ in 0..<60 {
       small.put(Self.longPrefix)
       small.delete(Self.longPrefix)
     }
     let expected: Range<Int> = SmallMember.bytesMax / 8..<SmallMember.bytesMax / 2
     #expect(expected.contains(small.account.historyBytes))
+  }
+
+  @Test(arguments: [true, false])
+  func aLeaderRejectsGrowthForAVoterThatItHearsFrom(isCurrentRelease: Bool) throws {
+    let cluster = try DirectCluster {
+      $0.dataMemory = MemoryAllowance(bytes: 1 << 30, unflushedBytes: 0, slackBytes: 0)
+    }
+    let leader = try cluster.elect()
+    let small = cluster.followers[0]
+    let id = try #require(cluster.id(of: small))
+    leader.machine.notePeerMemory([id: PeerMemory(bytes: 1000, rejectsGrowth: isCurrentRelease)])
+    cluster.put("short", call: 1, at: leader)
+    cluster.pass(ticks: 1)
+    #expect(!leader.machine.memoryAccount.rejectsGrowth)
+
+    cluster.put(String(repeating: "long", count: 500), call: 2, at: leader)
+    cluster.pass(ticks: 2)
+    #expect(leader.machine.memoryAccount.rejectsGrowth == isCurrentRelease)
+    #expect(!leader.machine.memoryAccount.isFull)
+
+    cluster.cutOff(small)
+    cluster.pass(ticks: 30)
+    #expect(cluster.leader === leader && !leader.machine.memoryAccount.rejectsGrowth)
+  }
+
+  @Test(arguments: [false, true])
+  func writesWaitForARemovalUnlessItFails(fails: Bool) throws {
+    let small = try SmallMember(quotaBytes: nil)
+    for _ in 0..<100 { small.put(Self.longPrefix) }
+    small.delete(Self.longPrefix)
+    small.put("other")
+    small.put("other")
+    let before: Revision = small.store.currentRevision
+    small.applyWithoutStoreWork(
+      .compaction,
+      Etcdserverpb.CompactionRequest(revision: before.rawValue - 1)
+    )
+    small.applyWithoutStoreWork(.put, Etcdserverpb.PutRequest(key: [1]))
+    #expect(small.account.awaitsRemoval && small.store.currentRevision == before)
+
+    if fails {
+      small.member.machine.compactionFailed()
+      small.member.run()
+      small.member.run()
+    } else {
+      small.apply(.deleteRange, Etcdserverpb.DeleteRangeRequest(key: [2]))
+    }
+    #expect(small.store.currentRevision > before && small.account.isFull == fails)
+  }
+
+  /// Only 12 of these keys fit into a page of the slab, so the reserved memory is near its ceiling when the store is full.
+  @Test func gapsInTheIndexDoNotCostADeletionItsUndo() throws {
+    let small = try SmallMember(bytesMax: 1600 << 10)
+    let prefix = String(repeating: "k", count: 266)
+    small.fill { small.put(prefix) }
+    let before: Revision = small.store.currentRevision
+    small.delete(prefix)
+    #expect(!small.account.isFull && small.store.compactedRevision <= before)
   }
 
   @Test func updatesOfFewKeysLevelOff() throws {
@@ -205,7 +280,7 @@ struct MemoryAccountTests {
     let allowance = try #require(configuration.dataMemory)
     let keyCount: Int = limit / 200
     #expect(
-      allowance.bytesMax(liveKeyCount: keyCount) + 32 * keyCount + allowance.slackBytes < limit
+      allowance.bytesMax(liveKeyCount: keyCount) + 12 * keyCount + allowance.slackBytes < limit
     )
     #expect(allowance.bytesMax(liveKeyCount: 0) >= limit / (mebibytes < 128 ? 4 : 2))
   }

@@ -78,6 +78,18 @@ struct SpaceCompactionTests {
     #expect(policy.target(seen, revisionKeeping: Self.revision) == Revision(100))
   }
 
+  @Test(arguments: [(false, 60), (true, 100)])
+  func theLastDeletionsGoOnlyAtTheCeiling(isAtCeiling: Bool, target: Int64) {
+    var policy = Self.policy
+    var seen = Self.seen(0, 0)
+    seen.memoryBytesMax = 1300
+    seen.store.keptMemoryBytes = 200
+    seen.store.lastPut = Revision(60)
+    seen.isNearCeiling = true
+    seen.isAtCeiling = isAtCeiling
+    #expect(policy.target(seen, revisionKeeping: Self.revision) == Revision(target))
+  }
+
   @Test func aLostProposalIsRepeatedAfterASecond() {
     var (policy, seen) = (Self.policy, Self.seen(200, 401))
     let targets = [0, Self.second, Self.second + 1].map { now in
