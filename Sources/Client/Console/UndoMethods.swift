@@ -194,7 +194,8 @@ final class UndoMethods: Sendable {
       var failure = ConsoleFailure(any: error)
       failure.message +=
         " \(writer.counts.changed) of \(plan.counts.changed) keys were changed."
-        + " To continue, undo to revision \(plan.targetRevision) again."
+        + " To continue, undo to revision \(plan.targetRevision) again"
+        + (writer.saveUnwritten().map { "; \($0)." } ?? ".")
       throw failure
     }
     try await lines.send([

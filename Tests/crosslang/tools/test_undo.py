@@ -8,6 +8,7 @@ import json
 import os
 import pathlib
 import pty
+import re
 import select
 import shutil
 import signal
@@ -377,6 +378,22 @@ def test_it_continues_after_an_interrupt(tmp_path):
         subprocess.run(store.command(*words), stdout=subprocess.DEVNULL, check=True, timeout=10 * SECONDS_MAX)
         assert store.json("get", "n/", "--prefix", "--limit=1")["count"] == count
         assert "nothing to change" in store(*words)
+
+
+def test_a_failed_undo_survives_the_compaction_of_its_revision(tmp_path):
+    pairs = {f"n/{number:03}": f"value {number}" for number in range(300)}
+    with own_store(tmp_path) as store:
+        revision = store.fill(pairs)
+        store("del", "n/", "--prefix")
+        store("limit", "set", "--prefix=n/", "--keys=200")
+        done = store.run("undo", "n/", f"--rev={revision}", "--yes")
+        saved = pathlib.Path(re.search(r"`martletctl import (\S+)`", done.stderr)[1])
+        assert saved.stat().st_mode & 0o777 == 0o600
+        store("limit", "set", "--prefix=n/", "--keys=300")
+        store("compaction", str(store.revision()))
+        assert "0 were the same" in store("import", str(saved))
+        saved.unlink()
+        assert store.all() == pairs
 
 
 def test_a_user_with_permission_only_for_the_prefix(tmp_path):

@@ -15,11 +15,18 @@ package final class TemporaryFile: Sendable {
 
   /// Returns the descriptor of a new file, which the caller closes.
   static func create() throws(InputError) -> Int32 {
-    var template = Array("\(TemporarySpace().path)/martletctl-XXXXXX".utf8CString)
+    let (file, path) = try createNamed(prefix: "martletctl")
+    unlink(path)
+    return file
+  }
+
+  /// A file that stays after the process, and that only its owner may read.
+  static func createNamed(prefix: String) throws(InputError) -> (descriptor: Int32, path: String) {
+    var template = Array("\(TemporarySpace().path)/\(prefix)-XXXXXX".utf8CString)
     let file = mkstemp(&template)
     guard file >= 0 else { throw failure(code: errno) }
-    unlink(template)
-    return file
+    let path: [UInt8] = template.dropLast().map { UInt8(truncatingIfNeeded: $0) }
+    return (file, String(decoding: path, as: UTF8.self))
   }
 
   static func write(_ bytes: [UInt8], to file: Int32) throws(InputError) {

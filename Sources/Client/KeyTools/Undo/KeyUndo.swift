@@ -101,6 +101,7 @@ package struct KeyUndo: Sendable {
     _ report: (UndoChange) throws -> Void
   ) async throws -> UndoPlan {
     var plan = UndoPlan(targetRevision: source.revision, baseRevision: base)
+    if case .history = source { plan.isFromHistory = true }
     if scope.excludesV2Keys {
       let range = Etcdserverpb.RangeRequest(
         key: UndoScope.v2Range.key,

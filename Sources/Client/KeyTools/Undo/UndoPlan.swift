@@ -97,6 +97,8 @@ package struct UndoPlan: Sendable {
 
   /// The revision that the keys return to.
   package let targetRevision: Int64
+  /// Whether the values come from the cluster's history, which a compaction can remove.
+  var isFromHistory: Bool = false
   /// The revision that the changes were computed from.
   package let baseRevision: Int64
   package private(set) var counts = UndoCounts()

@@ -21,6 +21,9 @@ package struct UndoWriter {
   /// The result so far, including the keys that the plan skips.
   package private(set) var counts = UndoCounts()
 
+  /// The key of the last put that is known to be applied. Puts are applied in the order of the plan.
+  private var lastPutKey: [UInt8]?
+
   /// The limits of a transaction. They shrink when the server rejects one.
   private var operationsMax = Self.defaultOperationsMax
   private var bytesMax = Self.defaultBytesMax
@@ -52,6 +55,19 @@ package struct UndoWriter {
         try await write(page.kvs.filter { ($0.action == .delete) == isDelete }, report)
       }
       try await write(plan.lastWrites.filter { ($0.action == .delete) == isDelete }, report)
+    }
+  }
+
+  /// Call it after `run` has failed. The undo's own writes may lead to the compaction of the revision that it returns to, so the
+  /// values that are not written yet are saved to a file. Returns what the user can do with it, or nil if none is needed.
+  package func saveUnwritten() -> String? {
+    guard plan.isFromHistory, counts.changed > 0 else { return nil }
+    let condition: String = "if that revision has been compacted"
+    do throws(InputError) {
+      guard let path = try UndoRemainder.save(plan, after: lastPutKey) else { return nil }
+      return "\(condition), run `martletctl import \(path)`; delete that file in either case"
+    } catch {
+      return "\(condition), only a backup has the remaining values: \(error)"
     }
   }
 
@@ -94,6 +110,7 @@ package struct UndoWriter {
       let response = try await connection.txn(request)
       if response.succeeded {
         for write in batch { counts[write.action] += 1 }
+        lastPutKey = batch.last { $0.action != .delete }?.key ?? lastPutKey
         unexplainedCount = 0
         return []
       }
