@@ -6,6 +6,12 @@ final class ListBudget: Sendable {
   /// Counts only names and values. The response that is built from them takes several times as
   /// much.
   private static let bytesMax = MemoryBudget.process.scaled(128 << 20)
+  /// How many further copies of the names and values are made before a listing is sent.
+  private static let copyCount: Int = 3
+  /// The free memory that listings leave.
+  private static let reserveBytes: Int = 12 << 20
+  /// Listings of this size together are admitted however little memory is free.
+  private static let bytesMin: Int = 512 << 10
 
   private let held = Atomic<Int>(0)
 
@@ -18,9 +24,11 @@ final class ListBudget: Sendable {
       self.budget = budget
     }
 
-    /// Returns false, without effect, when the budget is exhausted.
-    func take(_ count: Int) -> Bool {
-      guard budget.held.add(count, ordering: .relaxed).newValue <= ListBudget.bytesMax else {
+    /// Returns false, without effect, when the budget or the member's free memory is exhausted.
+    func take(_ count: Int, freeBytes: Int) -> Bool {
+      let fitting: Int = (freeBytes - ListBudget.reserveBytes) / ListBudget.copyCount
+      let limit: Int = min(ListBudget.bytesMax, max(fitting, ListBudget.bytesMin))
+      guard budget.held.add(count, ordering: .relaxed).newValue <= limit else {
         budget.held.subtract(count, ordering: .relaxed)
         return false
       }

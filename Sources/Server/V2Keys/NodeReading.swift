@@ -92,12 +92,9 @@ extension StoreCalls {
       var iterator = answers.makeAsyncIterator()
       while let answer = try await iterator.next(isolation: nil) {
         let more = answer.rangeResponse?.kvs ?? []
-        guard share.take(more.reduce(0) { $0 + $1.key.count + $1.value.count + Self.pairBytes })
-        else {
-          throw RPCError(
-            .resourceExhausted("martlet: the directory listings in progress need too much memory"),
-            mayHaveBeenProcessed: true
-          )
+        let bytes: Int = more.reduce(0) { $0 + $1.key.count + $1.value.count + Self.pairBytes }
+        guard share.take(bytes, freeBytes: host.freeMemoryBytes) else {
+          throw RPCError(Self.tooLittleMemory, mayHaveBeenProcessed: true)
         }
         pairs += more
       }
@@ -109,6 +106,9 @@ extension StoreCalls {
 
   /// The overhead of a pair in addition to its key and value.
   private static let pairBytes = 128
+  private static let tooLittleMemory: RPCStatus = .resourceExhausted(
+    "martlet: the directory listings in progress need too much memory; list fewer nodes at a time, or add memory"
+  )
 }
 
 /// Nodes by the directories that they are in.

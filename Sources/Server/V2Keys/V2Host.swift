@@ -24,6 +24,8 @@ package protocol V2Host: Sendable {
 
   /// Suspends until this member has applied all acknowledged writes. Returns false when it cannot confirm that.
   func waitUntilUpToDate() async -> Bool
+  /// The memory that the process can still allocate; `Int.max` if that is unknown.
+  var freeMemoryBytes: Int { get }
   var leaseCount: Int { get }
   func hasLease(_ id: Int64) -> Bool
 

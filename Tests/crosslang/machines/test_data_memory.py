@@ -12,6 +12,7 @@ import pytest
 from cluster_load import API, check_equal_stores, eventually, status
 from harness import STEADY, Cluster, Member
 from semantics import CHANNEL_OPTIONS
+from support import v2
 from support.bulk import field
 from support.fixtures import api  # noqa: F401
 from support.memory_limit import confine, nested_group
@@ -230,6 +231,19 @@ def test_history_that_the_owner_does_not_compact(api):  # noqa: F811
         Step(operator, **problem["steps"][0]).run()
         operator.wait_until_healthy()
         churn(api, [member], 2000, 20_000)
+
+
+@pytest.mark.exhaustive
+def test_v2_listings_at_a_full_member(api):  # noqa: F811
+    with limited(Cluster("martlet", size=1, flags=[*SPACE, "--enable-v2"]), [128]) as cluster:
+        member, = cluster.members
+        for number in range(1500):
+            assert v2.ask(member, "PUT", f"/{'few' if number < 50 else 'many'}/{number:04d}{'n' * 3000}", value="v")[0] == 201
+        fill(api, [member], 2000)
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            for code, body, _ in pool.map(lambda _: v2.ask(member, "GET", "/many"), range(60)):
+                assert len(body["node"]["nodes"]) == 1450 if code == 200 else "too much memory" in body["cause"]
+        assert len(v2.ask(member, "GET", "/few")[1]["node"]["nodes"]) == 50
 
 
 def test_roles_have_a_share_of_the_memory(api):  # noqa: F811

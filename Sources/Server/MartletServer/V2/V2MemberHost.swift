@@ -8,6 +8,7 @@ import MartletPeer
 import MartletProto
 import MartletReplica
 import MartletServices
+import MartletStorage
 import MartletThreads
 import MartletV2Keys
 import Synchronization
@@ -61,6 +62,7 @@ struct V2MemberHost: V2Host {
     return await member.local.waitUntilUpToDate()
   }
 
+  var freeMemoryBytes: Int { FreeMemory.bytes ?? .max }
   var leaseCount: Int { member.leases.count }
   func hasLease(_ id: Int64) -> Bool { member.leases.stored(LeaseID(id)) != nil }
 
