@@ -16,9 +16,13 @@ extension ClusterView {
     let disarm = "martletctl alarm disarm"
     if let names = names(with: .nospace) {
       let short: MemberHealth? = shortOfMemory
-      let cause: String = short.map { "keys and leases fill the memory of \($0.label)" } ?? ""
+      var cause: String = short.map { "keys and leases fill the memory of \($0.label)" } ?? ""
       var steps: [Remedy] = short.map(memorySteps) ?? quotaSteps(for: fullest?.report)
       steps.append(.init("Then disarm the alarm if it is still raised:", disarm))
+      if short == nil, fullest == nil, isNoSpaceOfAbsentMembers {
+        cause = "a member clears only its own alarm, and those that respond have space"
+        steps = [.init("Start \(names), or disarm the alarm:", disarm)]
+      }
       let summary = "the NOSPACE alarm is raised for \(names)"
       problems.append(Problem(.alarmNoSpace, .critical, summary, cause: cause, steps))
     }
@@ -60,6 +64,13 @@ extension ClusterView {
       )
     }
     return problems
+  }
+
+  /// Whether all members with a NOSPACE alarm are silent, while others report their space.
+  private var isNoSpaceOfAbsentMembers: Bool {
+    let absent: [UInt64] = members.filter { $0.report == nil }.map(\.id)
+    return members.contains { $0.report?.space != nil }
+      && alarms.allSatisfy { $0.alarm != .nospace || absent.contains($0.memberID) }
   }
 
   /// The voter whose memory has raised NOSPACE. The leader may do so for one that is not quite full by its own account.

@@ -40,6 +40,14 @@ extension ClusterView {
       space.isMemoryFull && space.memoryBytesUsed < space.memoryBytesMax / 10 * 9
     let helps: Bool =
       holdsRemains || Self.compactionHelps(used: space.memoryBytesUsed, live: space.liveMemoryBytes)
+    let keyBytes: Int64 = member.report?.memory?.keyIndexBytes ?? .max
+    if !helps, keyBytes < space.liveMemoryBytes / 3 {
+      let revoke = Remedy(
+        "Most of it is leases. Revoke them, or stop the client that renews them and let them expire:",
+        "martletctl top --by client --count 1"
+      )
+      return [revoke, raise]
+    }
     return freeingSteps(compactionHelps: helps, member.report) + [raise]
   }
 

@@ -34,6 +34,27 @@ import Testing
     #expect(Assessment(view).commands.first == "martletctl compaction 42")
   }
 
+  @Test func theAlarmOfAMemberThatIsDownCostsNoHistory() throws {
+    var view = ClusterView("a", "b", "c")
+    view.alarms = [.init(memberID: 102, alarm: .nospace)]
+    view.members[0].report?.space = .init(historyMemoryBytes: 70, memoryBytesMax: 70)
+    view.members[1].report = nil
+    let problem = try #require(Assessment(view).problems.first { $0.code == .alarmNoSpace })
+    #expect(problem.steps.map(\.command) == ["martletctl alarm disarm"])
+  }
+
+  @Test func leasesThatFillTheMemoryAreNamed() throws {
+    var view = ClusterView("a")
+    view.members[0].report?.memory = .init(limitBytes: 100, keyIndexBytes: 1)
+    view.members[0].report?.space = .init(
+      liveMemoryBytes: 60,
+      memoryBytesUsed: 60,
+      memoryBytesMax: 70
+    )
+    let problem = try #require(Assessment(view).problems.first { $0.code == .memoryLow })
+    #expect(problem.steps.first?.text.hasPrefix("Most of it is leases") == true)
+  }
+
   /// The leader raises the alarm for a follower that is only nearly full.
   @Test(arguments: [true, false])
   func anAlarmForMemoryNamesItsCause(isFull: Bool) throws {

@@ -209,7 +209,7 @@ package final class SpaceMonitor: Sendable {
     let advice: String =
       memory.bytesUsed - memory.liveBytes > memory.bytesUsed / 10
       ? "a compaction would free memory"
-      : "nearly all of it is live data: delete keys or add memory"
+      : "nearly all of it is live data: delete keys, revoke leases or add memory"
     member.logger.warning(
       "keys and leases use \(level) % of the memory that they may take; \(advice)",
       metadata: Self.fields(memory)
