@@ -199,7 +199,7 @@ def test_the_history_fits_a_member_that_is_down(api):  # noqa: F811
 
 
 @pytest.mark.parametrize(("limits", "key_bytes", "live_mebibytes", "watcher_count"), [
-    pytest.param([128], 48, 80, 2, marks=pytest.mark.exhaustive),
+    pytest.param([128], 48, 75, 2, marks=pytest.mark.exhaustive),
     pytest.param([256] * 3, 48, 180, 20, marks=pytest.mark.long),
     pytest.param([256] * 3, 1000, 190, 20, marks=pytest.mark.long),
 ])
@@ -266,14 +266,10 @@ def test_roles_have_a_share_of_the_memory(api):  # noqa: F811
 @pytest.mark.long
 @pytest.mark.release("0.6.0")
 def test_a_directory_that_the_last_release_has_outgrown(api):  # noqa: F811
+    """0.6.0 is killed after this many keys with 128 MiB. It has no limit here, because its debug build would thrash instead."""
     with nested_group() as group, contextlib.closing(run_release(Member("martlet", SPACE))) as member:
-        confine(member, group).start()
-        with api.channel(member) as channel, pytest.raises(grpc.RpcError):
-            writer = Writer(channel, 0, 48)
-            while True:
-                writer.write(deletes=True)
-                time.sleep(0.01)
-        assert member.process.wait(60) == -9
+        churn(api, [member.start()], 48, 952_000)
+        member.kill()
         del member.command
         confine(member, group).start(wait=False)
         eventually("a compaction", lambda: member.process.poll() is not None
