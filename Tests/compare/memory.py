@@ -44,6 +44,19 @@ class Run:
     def call(self, method: str, request) -> bytes:
         return self.channel.unary_unary(f"/etcdserverpb.{method}")(request.SerializeToString(), **CALL)
 
+    def remove_all(self, method: str, request) -> None:
+        """Makes a request that deletes the keys. It may outlast the server's timeout, and then still takes effect."""
+        try:
+            self.call(method, request)
+        except grpc.RpcError as error:
+            if "request timed out" not in error.details():
+                raise
+            while self.has_keys():
+                time.sleep(0.1)
+
+    def has_keys(self) -> bool:
+        return bool(self.kv.Range(pb.RangeRequest(key=bulk.key(0, KEY_BYTES), serializable=True), **CALL).count)
+
     def count(self) -> int:
         return self.kv.Range(pb.RangeRequest(**ALL, count_only=True), **CALL).count
 
@@ -79,7 +92,7 @@ class Run:
 
 def delete(run: Run, prev_kv: bool = False) -> None:
     with run.measured():
-        run.call("KV/DeleteRange", pb.DeleteRangeRequest(**ALL, prev_kv=prev_kv))
+        run.remove_all("KV/DeleteRange", pb.DeleteRangeRequest(**ALL, prev_kv=prev_kv))
     assert run.count() == 0
 
 
@@ -90,28 +103,27 @@ def watched_delete(run: Run) -> None:
     responses = run.channel.stream_stream("/etcdserverpb.Watch/Watch")(iter(requests.get, None), **CALL)
     next(responses)
     with run.measured():
-        run.call("KV/DeleteRange", pb.DeleteRangeRequest(**ALL))
+        run.remove_all("KV/DeleteRange", pb.DeleteRangeRequest(**ALL))
         assert len(next(responses)) > count * (2 * KEY_BYTES + VALUE_BYTES)
     requests.put(None)
 
 
 def revoke(run: Run) -> None:
     with run.measured():
-        run.call("Lease/LeaseRevoke", pb.LeaseRevokeRequest(ID=LEASE))
+        run.remove_all("Lease/LeaseRevoke", pb.LeaseRevokeRequest(ID=LEASE))
     assert run.count() == 0
 
 
 def expire(run: Run) -> None:
     """The time includes the rest of the lease's life."""
-    one = pb.RangeRequest(key=bulk.key(0, KEY_BYTES))
     with run.measured():
-        assert run.kv.Range(one, **CALL).count == 1
-        while run.kv.Range(one, **CALL).count:
+        assert run.has_keys()
+        while run.has_keys():
             time.sleep(0.1)
 
 
 def compact(run: Run) -> None:
-    run.call("KV/DeleteRange", pb.DeleteRangeRequest(**ALL))
+    run.remove_all("KV/DeleteRange", pb.DeleteRangeRequest(**ALL))
     revision = run.kv.Put(pb.PutRequest(key=b"later"), **CALL).header.revision
     # Otherwise the compaction could reuse the memory of the deletion.
     run.wait_until_idle()
