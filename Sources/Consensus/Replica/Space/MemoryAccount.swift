@@ -55,7 +55,7 @@ package struct MemoryAccount: Equatable, Sendable {
 
   package init() {}
 
-  /// Whether this member's own memory has no room for more data.
+  /// Whether this member's own memory has no capacity for more data.
   package var isFull: Bool { isAtLimit || isAtCeiling }
 
   /// Whether writes that add data are rejected.
