@@ -179,8 +179,8 @@ enum RevocationCommands {
     do {
       result = try await call(isDryRun: false)
     } catch  where result.includesCaller {
-      // The member closes the connection at once, and must reject another one.
-      guard await isRejected(invocation) else { throw error }
+      // The member closes the connection at once, so the response may be lost.
+      guard await areRevoked(result.certificates, invocation) else { throw error }
     }
     guard invocation.format != .json else { return invocation.printer.json(json(result)) }
     for line in summary(of: result, request, verb: "Revoked") + advice(after: result) {
@@ -188,15 +188,31 @@ enum RevocationCommands {
     }
   }
 
-  private static func isRejected(_ invocation: Invocation) async -> Bool {
-    var invocation = invocation
-    invocation.flags.set("command-timeout", "2s")
-    do {
-      try await invocation.call(API.authStatus)
-      return false
-    } catch {
-      return (error as? ClientError)?.fault?.kind == .tls
-    }
+  /// The command's own certificate is among `certificates`. The member rejects it, unless its file has been renewed by now.
+  private static func areRevoked(
+    _ certificates: [Martletpb.CertificateRecord],
+    _ invocation: Invocation
+  ) async -> Bool {
+    let end: ContinuousClock.Instant = .now + invocation.timeout
+    // A call is retried until its deadline, and reports only its last failure.
+    var probe: Invocation = invocation
+    probe.flags.set("command-timeout", "2s")
+    repeat {
+      do {
+        let list: Martletpb.ListCertificatesResponse = try await probe.callCredentials(
+          "Credentials/ListCertificates",
+          Martletpb.ListCertificatesRequest(),
+          isRead: true
+        )
+        let valid: Set<String> = Set(list.certificates.filter { $0.revoked == 0 }.map(\.serial))
+        return valid.isDisjoint(with: certificates.map(\.serial))
+      } catch let error as ClientError where error.isTransient {
+        if error.fault?.kind == .tls { return true }
+      } catch {
+        return false
+      }
+    } while .now < end && !Task.isCancelled
+    return false
   }
 
   private static func summary(
