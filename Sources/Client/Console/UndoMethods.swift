@@ -195,7 +195,7 @@ final class UndoMethods: Sendable {
       failure.message +=
         " \(writer.counts.changed) of \(plan.counts.changed) keys were changed."
         + " To continue, undo to revision \(plan.targetRevision) again"
-        + (writer.saveUnwritten().map { "; \($0)." } ?? ".")
+        + (writer.fallback.map { "; \($0)." } ?? ".")
       throw failure
     }
     try await lines.send([

@@ -380,6 +380,38 @@ def test_it_continues_after_an_interrupt(tmp_path):
         assert "nothing to change" in store(*words)
 
 
+@pytest.fixture(autouse=True)
+def saved_values(tmp_path_factory, monkeypatch):
+    """Lists the files in which undos keep their values."""
+    directory = tmp_path_factory.mktemp("temporary")
+    monkeypatch.setenv("TMPDIR", str(directory))
+    return lambda: list(directory.glob("martletctl-undo-*"))
+
+
+def test_a_killed_undo_survives_the_compaction_of_its_revision(tmp_path, saved_values):
+    pairs = {f"n/{number:03}": f"value {number}" for number in range(300)}
+    with own_store(tmp_path, "--max-txn-ops=2") as store:
+        revision = store.fill(pairs)
+        store("del", "n/", "--prefix")
+        store("undo", "n/", f"--rev={revision}", "--yes")
+        assert saved_values() == []
+
+        store("del", "n/", "--prefix")
+        for words in ["user add root:pw", "user grant-role root root", "user add slow:pw", "user grant-role slow root",
+                      "limit set --for-user=slow --rate=2", "auth enable"]:
+            store(*words.split())
+        undo = store.command("--user=slow:pw", "undo", "n/", f"--rev={revision}", "--yes")
+        with subprocess.Popen(undo, stdout=subprocess.DEVNULL) as process:
+            while process.poll() is None and not store("--user=root:pw", "get", "n/000"):
+                pass
+            process.kill()
+        store("--user=root:pw", "auth", "disable")
+        assert store.all() != pairs
+        store("compaction", str(store.revision()))
+        store("import", *map(str, saved_values()))
+        assert store.all() == pairs
+
+
 def test_a_failed_undo_survives_the_compaction_of_its_revision(tmp_path):
     pairs = {f"n/{number:03}": f"value {number}" for number in range(300)}
     with own_store(tmp_path) as store:
@@ -391,8 +423,7 @@ def test_a_failed_undo_survives_the_compaction_of_its_revision(tmp_path):
         assert saved.stat().st_mode & 0o777 == 0o600
         store("limit", "set", "--prefix=n/", "--keys=300")
         store("compaction", str(store.revision()))
-        assert "0 were the same" in store("import", str(saved))
-        saved.unlink()
+        store("import", str(saved))
         assert store.all() == pairs
 
 

@@ -1,3 +1,4 @@
+import Glibc
 import MartletClient
 import MartletProto
 
@@ -21,8 +22,9 @@ package struct UndoWriter {
   /// The result so far, including the keys that the plan skips.
   package private(set) var counts = UndoCounts()
 
-  /// The key of the last put that is known to be applied. Puts are applied in the order of the plan.
-  private var lastPutKey: [UInt8]?
+  /// The path of the file with the plan's values; nil until the plan turns out to need several transactions. Those may lead to the
+  /// compaction of the revision that the undo returns to, after which an interrupted undo could not be repeated.
+  private var export: Result<String?, InputError>?
 
   /// The limits of a transaction. They shrink when the server rejects one.
   private var operationsMax = Self.defaultOperationsMax
@@ -48,6 +50,28 @@ package struct UndoWriter {
   /// After an error, `counts` has the writes that are known to be applied. A transaction with an unknown outcome is
   /// not repeated: its guards would hold again if another client had deleted the restored keys since.
   package mutating func run(_ report: (Event) async throws -> Void) async throws {
+    var isComplete: Bool = false
+    defer {
+      if isComplete || counts.changed == 0, case .success(let path?) = export.take() {
+        unlink(path)
+      }
+    }
+    try await writeAll(report)
+    isComplete = true
+  }
+
+  /// After `run` has failed: what the user can do if the undo cannot be repeated, or nil if nothing can be lost.
+  package var fallback: String? {
+    let condition: String = "if that revision has been compacted"
+    return switch export {
+    case nil, .success(nil): nil
+    case .success(let path?):
+      "\(condition), run `martletctl import \(path)`; delete that file in either case"
+    case .failure(let error): "\(condition), only a backup has the remaining values: \(error)"
+    }
+  }
+
+  private mutating func writeAll(_ report: (Event) async throws -> Void) async throws {
     guard plan.file != nil else { return try await write(plan.lastWrites, report) }
     for isDelete in [true, false] {
       var file = plan.file
@@ -55,19 +79,6 @@ package struct UndoWriter {
         try await write(page.kvs.filter { ($0.action == .delete) == isDelete }, report)
       }
       try await write(plan.lastWrites.filter { ($0.action == .delete) == isDelete }, report)
-    }
-  }
-
-  /// Call it after `run` has failed. The undo's own writes may lead to the compaction of the revision that it returns to, so the
-  /// values that are not written yet are saved to a file. Returns what the user can do with it, or nil if none is needed.
-  package func saveUnwritten() -> String? {
-    guard plan.isFromHistory, counts.changed > 0 else { return nil }
-    let condition: String = "if that revision has been compacted"
-    do throws(InputError) {
-      guard let path = try UndoRemainder.save(plan, after: lastPutKey) else { return nil }
-      return "\(condition), run `martletctl import \(path)`; delete that file in either case"
-    } catch {
-      return "\(condition), only a backup has the remaining values: \(error)"
     }
   }
 
@@ -89,6 +100,9 @@ package struct UndoWriter {
       }
       let batch = Array(rest.prefix(max(1, fitting.count)))
       rest = rest.dropFirst(batch.count)
+      if case nil = export, plan.isFromHistory, plan.file != nil || !rest.isEmpty {
+        export = Result { [plan] () throws(InputError) in try UndoExport.save(plan) }
+      }
       let remaining = try await commit(batch, report)
       try await report(
         .progress(counts.changed + counts.failed + counts.skipped - plan.counts.skipped)
@@ -110,7 +124,6 @@ package struct UndoWriter {
       let response = try await connection.txn(request)
       if response.succeeded {
         for write in batch { counts[write.action] += 1 }
-        lastPutKey = batch.last { $0.action != .delete }?.key ?? lastPutKey
         unexplainedCount = 0
         return []
       }

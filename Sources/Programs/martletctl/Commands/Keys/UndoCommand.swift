@@ -140,7 +140,7 @@ enum UndoCommand {
         }
       }
     } catch {
-      let fallback: String = writer.saveUnwritten().map { "; \($0)" } ?? ""
+      let fallback: String = writer.fallback.map { "; \($0)" } ?? ""
       try printer.finish(plan, result: writer.counts, isComplete: false)
       let remedy = (error as? ClientError)?.isLimitExceeded == true ? "raise the limit and " : ""
       // A time such as `15m` would mean a later revision in the next run.
