@@ -545,7 +545,7 @@ let package = Package(
       "Proxies/GRPCProxy",
       on: [
         "Base", "Events", "Flags", "JSON", "Prometheus", "Discovery", "HTTP2", "Proto", "Sockets",
-        "RPC", "RPCServer", "TLS", "ProxySupport",
+        "RPC", "RPCServer", "TLS", "Storage", "ProxySupport",
       ],
       [nioCore, logging],
       settings: fast + testable

@@ -107,6 +107,7 @@ extension ProxyConfiguration {
     var server = RPCServerConfiguration()
     server.messageBytesMax = sendBytesMax + Self.overheadBytes
     server.concurrentStreamsMax = concurrentStreamsMax
+    server.memoryGuard = ProxyMemory.makeGuard()
     server.keepaliveMinTime = keepaliveMinTime
     server.keepaliveInterval = keepaliveInterval
     server.keepaliveTimeout = keepaliveTimeout
@@ -115,8 +116,8 @@ extension ProxyConfiguration {
 
   var client: RPCClientConfiguration {
     var client = RPCClientConfiguration()
-    // A response is held twice while it is relayed.
-    client.messageBytesMax = min(receiveBytesMax, (MemoryBudget.process.limitBytes ?? .max) / 3)
+    client.messageBytesMax = min(receiveBytesMax, ProxyMemory.responseBytesMax)
+    client.mayGather = { ProxyMemory.hasRoom(for: $0) }
     client.connectTimeout = connectTimeout
     // Other endpoints are tried meanwhile, so a busy member may take longer.
     client.handshakeTimeout = connectTimeout * 4

@@ -1,5 +1,5 @@
 """A member with 128 MiB serves revisions and lists that exceed its free memory through the JSON and v2 APIs,
-and the keys of a large lease. A proxy rejects what it cannot hold. Needs root and cgroup v1."""
+and the keys of a large lease. Needs root and cgroup v1."""
 
 import base64
 import concurrent.futures
@@ -12,9 +12,8 @@ import grpc
 import pytest
 from cluster_load import eventually
 from semantics import Server, prefix_end
-from sidecars import Sidecar
 from support import v2
-from support.memory_limit import cgroups, confine, nested_group
+from support.memory_limit import confine, nested_group
 
 pytestmark = [pytest.mark.root, pytest.mark.may_skip("cgroup")]
 
@@ -103,20 +102,3 @@ def test_many_clients_ask_for_the_keys_of_a_large_lease(server):
     with concurrent.futures.ThreadPoolExecutor(16) as pool:
         assert all(pool.map(ask, range(32)))
     assert sorted(eventually("the keys", lambda: server.time_to_live(lease, keys=True)).keys) == keys
-
-
-@pytest.mark.exhaustive
-def test_a_proxy_rejects_a_response_that_it_cannot_hold(stubs):
-    with Server("martlet") as member, nested_group() as group:
-        fill(member, b"k/")
-        proxy = Sidecar("martlet", "grpc-proxy", [f"--endpoints={member.endpoint}"],
-                        prefix=cgroups.joining(group))
-        options = [("grpc.max_receive_message_length", -1)]
-        with proxy, grpc.insecure_channel(proxy.endpoint, options) as channel:
-            call = channel.unary_unary("/etcdserverpb.KV/Range")
-            request = member.pb.RangeRequest(key=b"k/", range_end=b"k0")
-            with pytest.raises(grpc.RpcError, match="larger than max"):
-                call(request.SerializeToString(), timeout=120)
-            request.limit = 300
-            response = call(request.SerializeToString(), timeout=120)
-            assert len(member.pb.RangeResponse.FromString(response).kvs) == 300

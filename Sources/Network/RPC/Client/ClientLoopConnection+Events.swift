@@ -64,10 +64,23 @@ extension ClientLoopConnection {
       case .message(let message, true):
         deliverCompressed(slot, message)
       case .needsMore:
+        if slot.reader.heldBytes > 0 { checkMemory(for: slot, after: bytes.count) }
         return
       case .failure(let status):
         fail(slot, status)
       }
+    }
+  }
+
+  private func checkMemory(for slot: ClientSlot, after byteCount: Int) {
+    guard let mayGather = configuration.mayGather else { return }
+    uncheckedBytes += byteCount
+    guard uncheckedBytes >= MessageReader.keptBytesMax else { return }
+    // After a failure, the next call's message is checked too.
+    if mayGather(slot.reader.heldBytes) {
+      uncheckedBytes = 0
+    } else {
+      fail(slot, .unavailable("too little memory for the responses in flight"))
     }
   }
 

@@ -8,6 +8,9 @@ import NIOPosix
 package struct RPCClientConfiguration: Sendable {
   /// The longest response message, decompressed.
   package var messageBytesMax = Int(Int32.max)
+  /// Whether there is memory to go on receiving a message of which this many bytes have arrived; otherwise its call fails. It is asked
+  /// regularly while a connection has unfinished messages.
+  package var mayGather: (@Sendable (_ heldBytes: Int) -> Bool)?
   /// How long it may take until a new connection is ready: TCP, TLS and the server's SETTINGS.
   package var connectTimeout = TimeAmount.seconds(5)
   /// Replaces `connectTimeout` once the server has accepted the TCP connection.
@@ -86,6 +89,8 @@ package final class ClientLoopConnection: HTTP2Delegate, @unchecked Sendable {
   @exclusivity(unchecked) var isFull = false
   /// Set when a part of a response arrives. The delegate may reset it.
   @exclusivity(unchecked) package var hasInput = false
+  /// The bytes of unfinished messages that have arrived since the last call of `mayGather`.
+  var uncheckedBytes: Int = 0
   /// Set until the connection is ready. The delegate is not called before that.
   @exclusivity(unchecked) var opening: ConnectionOpening?
   let eventLoop: any EventLoop

@@ -35,6 +35,9 @@ final class ProxyLoop: @unchecked Sendable {
     cacheGuard.invalidate = { [weak self] in self?.cache.removeAll() }
   }
 
+  /// Otherwise the responses of forwarded calls are only copied.
+  var decodesResponses: Bool { !namespace.isEmpty || configuration.ordersSerializableReads }
+
   /// Answers a call with a single request from the cache, or forwards it. Throws when the request
   /// cannot be decoded.
   func forward(

@@ -60,6 +60,8 @@ private final class RenewalGroup: UpstreamSink {
 
   /// The most unanswered renewals of one client.
   private static let pendingMax = 16_384
+  /// More than this many are accepted only while memory is free.
+  private static let uncheckedPendingMax: Int = 64
   private static let patienceMin: TimeAmount = .seconds(1)
   private static let path = "/etcdserverpb.Lease/LeaseKeepAlive"
   private var backoff: Backoff = Upstream.streamBackoff
@@ -105,7 +107,9 @@ private final class RenewalGroup: UpstreamSink {
 
   func renew(_ lease: Int64, for call: ServerCall) {
     guard var member = members[call.id] else { return }
-    guard member.pending < Self.pendingMax else {
+    guard member.pending < Self.pendingMax,
+      member.pending < Self.uncheckedPendingMax || ProxyMemory.hasRoom(for: 0)
+    else {
       finish(call, RPCStatus(.resourceExhausted, "etcdserver: too many requests"))
       return
     }

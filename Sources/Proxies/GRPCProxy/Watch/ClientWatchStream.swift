@@ -1,5 +1,6 @@
 import MartletBase
 import MartletProto
+import MartletRPC
 import MartletRPCServer
 
 /// The properties that two watches must have in common to share a watch at the server. They may begin
@@ -19,6 +20,9 @@ struct WatchForm: Hashable {
     wantsPreviousPair = request.prevKV
     takesFragments = request.fragment
   }
+
+  /// About how much memory a watch takes if it shares nothing, including its request to the server.
+  var watchBytes: Int { 1024 + 2 * (key.count + rangeEnd.count) }
 }
 
 /// A watch of a client. Confined to the event loop.
@@ -80,16 +84,10 @@ final class ClientWatchStream {
 
   func create(_ request: Etcdserverpb.WatchCreateRequest) {
     guard request.watchID == 0 || watchers[request.watchID] == nil else {
-      send(
-        Etcdserverpb.WatchResponse(
-          header: group.header,
-          watchID: -1,
-          created: true,
-          canceled: true,
-          cancelReason: "mvcc: duplicate watch ID provided on the WatchStream"
-        )
-      )
-      return
+      return reject("mvcc: duplicate watch ID provided on the WatchStream")
+    }
+    guard group.counters.watchBytes < ProxyMemory.watchBytesMax else {
+      return reject(StatusKind.tooManyRequests.rawValue)
     }
     var id = request.watchID
     if id == 0 {
@@ -99,7 +97,20 @@ final class ClientWatchStream {
     }
     let watcher = ClientWatch(self, id: id, request)
     watchers[id] = watcher
+    group.counters.watchBytes += watcher.form.watchBytes
     group.attach(watcher)
+  }
+
+  private func reject(_ reason: String) {
+    send(
+      Etcdserverpb.WatchResponse(
+        header: group.header,
+        watchID: -1,
+        created: true,
+        canceled: true,
+        cancelReason: reason
+      )
+    )
   }
 
   func cancel(_ id: Int64) {
@@ -111,7 +122,9 @@ final class ClientWatchStream {
 
   /// Removes a watch here and from its source.
   func remove(_ watcher: ClientWatch) {
-    watchers[watcher.id] = nil
+    if watchers.removeValue(forKey: watcher.id) != nil {
+      group.counters.watchBytes -= watcher.form.watchBytes
+    }
     behind.removeAll { $0 === watcher }
     group.detach(watcher)
   }

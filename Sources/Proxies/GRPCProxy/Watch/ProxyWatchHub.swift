@@ -61,8 +61,10 @@ final class ProxyWatchHub {
   }
 }
 
-/// Counts since the start of the proxy.
+/// Counts of all groups together.
 final class WatchCounters {
-  /// Events that were sent to a client without being received separately from the server.
+  /// The estimated memory of the clients' watches.
+  var watchBytes: Int = 0
+  /// Events since the start that were sent to a client without being received separately from the server.
   var eventsCoalesced: UInt64 = 0
 }

@@ -212,6 +212,10 @@ final class WatchGroup {
 
 extension WatchGroup: UpstreamSink {
   func upstreamReceived(_ message: UnsafeRawBufferPointer) {
+    if let refusal = ProxyMemory.refusal(toDecode: message) {
+      stream.take()?.cancel()
+      return endClients(refusal)
+    }
     // The response cannot be decoded, so the stream is replaced by a new one.
     guard let response = try? Etcdserverpb.WatchResponse(decoding: message) else {
       stream?.cancel()
@@ -226,7 +230,11 @@ extension WatchGroup: UpstreamSink {
     guard !isClosed else { return }
     if identity.resumes(after: end.status) { return streamLost() }
     stream = nil
-    for client in Array(streams.values) { self.end(client, end.streamStatus) }
+    endClients(end.streamStatus)
+  }
+
+  private func endClients(_ status: RPCStatus) {
+    for client in Array(streams.values) { end(client, status) }
   }
 
   /// Opens a new stream after a pause. The watches continue there from their positions.

@@ -1,0 +1,123 @@
+"""A gRPC proxy with 128 MiB rejects what it cannot hold, and goes on serving. Needs root and cgroup v1."""
+
+import concurrent.futures
+import contextlib
+import queue
+from collections.abc import Iterator
+
+import grpc
+import pytest
+from cluster_load import eventually
+from semantics import Server
+from sidecars import Sidecar
+from support import bulk
+from support.memory_limit import cgroups, nested_group
+
+pytestmark = [pytest.mark.root, pytest.mark.may_skip("cgroup"), pytest.mark.exhaustive]
+
+
+@pytest.fixture
+def server(stubs) -> Iterator[Server]:
+    with Server("martlet", [bulk.FLAG]) as member:
+        yield member
+
+
+def connect(endpoint: str) -> grpc.Channel:
+    return grpc.insecure_channel(endpoint, [("grpc.max_receive_message_length", -1), ("grpc.use_local_subchannel_pool", 1)])
+
+
+@contextlib.contextmanager
+def small_proxy(server: Server, *flags: str) -> Iterator[Sidecar]:
+    with nested_group() as group, Sidecar("martlet", "grpc-proxy", [f"--endpoints={server.endpoint}", *flags],
+                                          prefix=cgroups.joining(group)) as proxy:
+        try:
+            yield proxy
+        finally:
+            assert proxy.process.poll() is None, "the proxy was killed"
+
+
+def fill(server: Server, count: int, value_bytes: int) -> None:
+    if value_bytes > 1000:
+        for number in range(count):
+            server.put(bulk.key(number, 12), bytes(value_bytes))
+    else:
+        with connect(server.endpoint) as channel:
+            bulk.fill(channel, count, 12, value_bytes)
+
+
+def read(server: Server, proxy: Sidecar, limit: int = 0) -> int:
+    """Returns the number of pairs."""
+    request = server.pb.RangeRequest(key=b"\0", range_end=b"\0", limit=limit).SerializeToString()
+    with connect(proxy.endpoint) as channel:
+        response = channel.unary_unary("/etcdserverpb.KV/Range")(request, timeout=120)
+    return len(server.pb.RangeResponse.FromString(response).kvs)
+
+
+@contextlib.contextmanager
+def watch_stream(server: Server, proxy: Sidecar):
+    """Yields a function that requests a watch, and the responses."""
+    requests: queue.Queue = queue.Queue()
+    with connect(proxy.endpoint) as channel:
+        call = channel.stream_stream("/etcdserverpb.Watch/Watch", server.pb.WatchRequest.SerializeToString,
+                                     server.pb.WatchResponse.FromString)
+        try:
+            yield (lambda **fields: requests.put(server.pb.WatchRequest(create_request=fields)),
+                   call(iter(requests.get, None), timeout=120))
+        finally:
+            requests.put(None)
+
+
+def test_large_responses(server):
+    fill(server, 700, 100_000)
+
+    def is_served(_: int) -> bool:
+        try:
+            return read(server, proxy, 300) == 300
+        except grpc.RpcError as error:
+            assert error.code() == grpc.StatusCode.UNAVAILABLE
+            return False
+
+    with small_proxy(server) as proxy, concurrent.futures.ThreadPoolExecutor(16) as pool:
+        with pytest.raises(grpc.RpcError, match="larger than max"):
+            read(server, proxy)
+        list(pool.map(is_served, range(32)))
+        assert is_served(0)
+        assert set(pool.map(lambda _: read(server, proxy, 10), range(64))) == {10}
+
+
+def test_a_response_of_many_pairs_in_a_namespace(server):
+    fill(server, 800_000, 6)
+    with small_proxy(server, "--namespace=k/") as proxy:
+        with pytest.raises(grpc.RpcError, match="too little memory"):
+            read(server, proxy)
+        assert read(server, proxy, 100_000) == 100_000
+
+
+def test_a_revision_of_many_events(server):
+    count = 800_000
+    fill(server, count, 6)
+    deletion = server.kv.DeleteRange(server.pb.DeleteRangeRequest(key=bulk.FIRST_KEY, range_end=bulk.END_KEY))
+    fields = {"key": bulk.FIRST_KEY, "range_end": bulk.END_KEY, "start_revision": deletion.header.revision}
+    with small_proxy(server) as proxy:
+        with watch_stream(server, proxy) as (create, responses), pytest.raises(grpc.RpcError, match="too little memory"):
+            create(**fields)
+            list(responses)
+        with watch_stream(server, proxy) as (create, responses):
+            create(**fields, fragment=True)
+            while count > 0:
+                count -= len(next(responses).events)
+
+
+def test_many_watches(server):
+    def rejections(count: int) -> list[str]:
+        reasons = []
+        with watch_stream(server, proxy) as (create, responses):
+            for start in range(0, count, 500):
+                for number in range(start, start + 500):
+                    create(key=b"%08d" % number + bytes(2000))
+                reasons += [next(responses).cancel_reason for _ in range(500)]
+        return list(filter(None, reasons))
+
+    with small_proxy(server) as proxy:
+        assert set(rejections(60_000)) == {"etcdserver: too many requests"}
+        eventually("the memory of closed watches is free", lambda: not rejections(5000))
