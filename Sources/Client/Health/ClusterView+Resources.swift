@@ -19,9 +19,18 @@ extension ClusterView {
       var cause: String = short.map { "keys and leases fill the memory of \($0.label)" } ?? ""
       var steps: [Remedy] = short.map(memorySteps) ?? quotaSteps(for: fullest?.report)
       steps.append(.init("Then disarm the alarm if it is still raised:", disarm))
-      if short == nil, fullest == nil, isNoSpaceOfAbsentMembers {
-        cause = "a member clears only its own alarm, and those that respond have space"
-        steps = [.init("Start \(names), or disarm the alarm:", disarm)]
+      let absent: [String] = voters.filter { $0.report == nil }.map(\.label)
+      if short == nil, fullest == nil, members.contains(where: { $0.report?.space != nil }) {
+        if isNoSpaceOfAbsentMembers {
+          cause = "a member clears only its own alarm, and those that respond have space"
+          steps = [.init("Start \(names), or disarm the alarm:", disarm)]
+        } else if !absent.isEmpty {
+          cause =
+            "the members that respond have space, but also reject growth for a voter that is down"
+          let raise: String =
+            "If \(Wording.list(absent)) had less memory than the others, start it with more, or delete keys."
+          steps = [.init(raise), .init("Otherwise, disarm the alarm:", disarm)]
+        }
       }
       let summary = "the NOSPACE alarm is raised for \(names)"
       problems.append(Problem(.alarmNoSpace, .critical, summary, cause: cause, steps))
@@ -66,14 +75,13 @@ extension ClusterView {
     return problems
   }
 
-  /// Whether all members with a NOSPACE alarm are silent, while others report their space.
+  /// Whether all members with a NOSPACE alarm are silent.
   private var isNoSpaceOfAbsentMembers: Bool {
     let absent: [UInt64] = members.filter { $0.report == nil }.map(\.id)
-    return members.contains { $0.report?.space != nil }
-      && alarms.allSatisfy { $0.alarm != .nospace || absent.contains($0.memberID) }
+    return alarms.allSatisfy { $0.alarm != .nospace || absent.contains($0.memberID) }
   }
 
-  /// The voter whose memory has raised NOSPACE. The leader may do so for one that is not quite full by its own account.
+  /// The voter whose memory has raised NOSPACE. The others may do so for one that is not quite full by its own account.
   private var shortOfMemory: MemberHealth? {
     if let full = voters.first(where: { $0.report?.space?.isMemoryFull == true }) { return full }
     guard fullest == nil else { return nil }

@@ -40,7 +40,7 @@ package struct PeerConfiguration: Sendable {
   /// largest request, and more.
   package var messageBytesMax = 64 << 20
   /// The most bytes of received messages that may wait for the replica; further messages are dropped.
-  package var receivedBytesMax = MemoryBudget.process.scaled(128 << 20)
+  package var receivedBytesMax: Int = min(128 << 20, (MemoryBudget.process.limitBytes ?? .max) / 32)
   /// The most parts of a snapshot that may be under way unanswered, and the size of one.
   package var snapshotChunksMax = 4
   package var snapshotChunkBytes = 1 << 20

@@ -21,6 +21,7 @@ extension ReplicaMachine {
   private func turn(isInline: Bool, into output: inout ReplicaOutput) {
     if !isBroken, let failure = neededRepair { fail(failure, into: &output) }
     if isBroken { return }
+    space.receivedBytes = 0
     proposeHeld()
     requestReadIndex(into: &output)
     var didWork = true

@@ -198,8 +198,11 @@ package final class ReplicaMachine {
     checkBetweenTurns()
     if message.kind == .snapshot { throw .malformed }
     if message.kind == .propose { return receiveProposals(message) }
-    // The leader sends the entries again.
-    if message.kind == .app, !hasRoomForEntries { return }
+    if message.kind == .app {
+      // The leader sends the entries again.
+      guard hasRoomForEntries else { return }
+      space.receivedBytes += message.entries.reduce(0) { $0 + $1.size }
+    }
     if message.kind == .timeoutNow, message.context == RaftMessage.contextChosen,
       message.term == raft.term
     {

@@ -138,6 +138,8 @@ extension StoreContent {
       hasIndex = false
       index = KeyIndex()
       batch = ChangeBatch()
+      // The threads that need this memory use other heaps.
+      Heap.shrink()
     }
 
     /// Notes that all changes up to revision `newest` have been added, and that the next one belongs to `next`.

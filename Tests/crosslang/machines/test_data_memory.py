@@ -4,6 +4,8 @@ import concurrent.futures
 import contextlib
 import os
 import queue
+import random
+import signal
 import time
 from collections.abc import Iterator
 
@@ -73,7 +75,7 @@ def fill(api: API, members: list[Member], key_bytes: int, deletes: bool = False,
     def run(name: int) -> str:
         with api.patient(members[name % len(members)]) as channel, pytest.raises(grpc.RpcError) as rejection:
             writer = Writer(channel, name, key_bytes, follower)
-            for _ in range(512 * MIB // key_bytes // writer.key_count):
+            for _ in range(1024 * MIB // key_bytes // writer.key_count):
                 writer.write(deletes)
         assert FULL in rejection.value.details()
         return rejection.value.details()
@@ -132,6 +134,7 @@ def delete_all_under_watchers(api: API, members: list[Member], count: int) -> in
         with api.patient(members[0]) as channel:
             everything = api.pb.RangeRequest(key=b"k/", range_end=b"k0", count_only=True)
             key_count = api.grpc.KVStub(channel).Range(everything, timeout=60).count
+        print("keys:", key_count)
         watches = [stack.enter_context(watching_all(api, members[number % len(members)])) for number in range(count)]
         futures = [pool.submit(next, responses) for responses in watches]
         revision = delete_all(api, members[0])
@@ -185,7 +188,32 @@ def test_the_member_with_the_least_memory_decides(api, has_released_peers):  # n
 
 
 @pytest.mark.exhaustive
-def test_the_history_fits_a_member_that_is_down(api):  # noqa: F811
+def test_a_small_follower_that_stalls_again_and_again(api):  # noqa: F811
+    """It catches up by snapshots that follow each other at once, and by bursts of entries."""
+    cluster = Cluster("martlet", flags=SPACE)
+    *others, small = cluster.members
+    durations = random.Random(1)
+
+    def write() -> None:
+        churn(api, others, 2000, 70_000)
+        fill(api, others, 2000)
+
+    with limited(cluster, [None, None, 128]), concurrent.futures.ThreadPoolExecutor(1) as pool:
+        lead(api, cluster, others[0])
+        # The leader asks for the limits every second.
+        time.sleep(3)
+        writing = pool.submit(write)
+        while not writing.done():
+            small.process.send_signal(signal.SIGSTOP)
+            time.sleep(durations.uniform(0, 1.5))
+            small.process.send_signal(signal.SIGCONT)
+            time.sleep(durations.uniform(0, 1))
+        writing.result()
+        check_equal_stores(api, cluster.members)
+
+
+@pytest.mark.exhaustive
+def test_the_data_fits_a_member_that_is_down(api):  # noqa: F811
     cluster = Cluster("martlet", flags=SPACE)
     *others, small = cluster.members
     with limited(cluster, [None, None, 128]):
@@ -194,6 +222,8 @@ def test_the_history_fits_a_member_that_is_down(api):  # noqa: F811
         time.sleep(6)
         small.kill()
         churn(api, others, 2000, 100_000)
+        assert any("another member's memory" in error for error in fill(api, others, 2000))
+        Operator(others[0]).wait_for_problem("NOSPACE", f"If {small.name} had less memory")
         small.start()
         check_equal_stores(api, cluster.members)
 
@@ -202,14 +232,15 @@ def test_the_history_fits_a_member_that_is_down(api):  # noqa: F811
     pytest.param([128], 48, 75, 2, marks=pytest.mark.exhaustive),
     pytest.param([256] * 3, 48, 180, 20, marks=pytest.mark.long),
     pytest.param([256] * 3, 1000, 190, 20, marks=pytest.mark.long),
+    pytest.param([1024], 48, 800, 1, marks=pytest.mark.long),
 ])
 def test_full_members_recover_after_a_deletion(api, limits, key_bytes, live_mebibytes, watcher_count):  # noqa: F811
     with limited(Cluster("martlet", size=len(limits), flags=SPACE), limits) as cluster:
         operator = Operator(cluster)
         for _ in range(2):
             fill(api, cluster.members, key_bytes)
-            print("anonymous MiB:", [member.anonymous_bytes() // MIB for member in cluster.members])
             reports = [member["report"] for member in operator.status()["members"]]
+            print("anonymous MiB:", [member.anonymous_bytes() // MIB for member in cluster.members], reports[0]["space"])
             assert all(report["space"]["live_memory_bytes"] > live_mebibytes * MIB for report in reports), reports
             revision = delete_all_under_watchers(api, cluster.members, watcher_count)
             operator.wait_until_healthy()

@@ -31,6 +31,11 @@ package struct MemoryAllowance: Equatable, Sendable {
     )
   }
 
+  /// Whether this much data fits if it takes the reserves too.
+  func canHold(_ dataBytes: Int) -> Bool {
+    dataBytes <= bytes + slackBytes
+  }
+
   /// The limit for the data of a store with this many live keys.
   package func bytesMax(liveKeyCount: Int) -> Int {
     max(1, bytes - max(unflushedBytes, liveKeyCount * Self.deletionBytesPerKey))

@@ -1,6 +1,7 @@
 package import MartletBase
 import MartletLease
 import MartletMVCC
+import MartletMembership
 import MartletRaft
 
 // Keeps the account of the data's memory.
@@ -37,15 +38,18 @@ extension ReplicaMachine {
   var hasRoomForEntries: Bool {
     let freeBytes: Int = space.memory.ceilingBytes - space.memory.bytesReserved
     let share: Int = max(freeBytes / 8, 2 * ReplicaConfiguration.applyBatchBytesMax)
-    return committed.byteCount + logWrites.byteCount < min(share, configuration.unappliedBytesMax)
+    let waitingBytes: Int = space.receivedBytes + logWrites.byteCount + committed.byteCount
+    return waitingBytes < min(share, configuration.unappliedBytesMax)
   }
 
-  /// A leader rejects growth for the voters that it hears from, because one that lags would raise its own alarm too late. One that is
-  /// down must not stop the cluster's writes.
+  /// A member rejects growth for the other voters, because one that lags or is down would raise its own alarm too late. A voter that
+  /// cannot hold the present data must not stop the cluster's writes, since that would not help it.
   private var peerBytesMax: Int {
     var least: Int = .max
-    for progress in raft.progress where !progress.isLearner && progress.isRecentlyActive {
-      guard let peer = space.peers[progress.id], peer.rejectsGrowth else { continue }
+    for member in tables.members.members where !member.isLearner {
+      guard let peer = space.peers[member.id], peer.rejectsGrowth,
+        peer.allowance.canHold(space.memory.bytesUsed)
+      else { continue }
       least = min(least, peer.allowance.bytesMax(liveKeyCount: space.store.liveKeyCount))
     }
     return least
@@ -97,6 +101,8 @@ struct SpaceState {
   var updated: (index: LogIndex, tick: UInt64)?
   /// Whether the removal of compacted revisions has failed since it last finished. Applying must not wait for it then.
   var hasRemovalFailed: Bool = false
+  /// The size of the entries that the leader has sent since the last turn.
+  var receivedBytes: Int = 0
   var peers: [MemberID: PeerMemory] = [:]
   var memoryChanged: ((MemoryAccount, _ hasGrown: Bool) -> Void)?
 }

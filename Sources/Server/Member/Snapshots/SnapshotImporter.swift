@@ -284,7 +284,8 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
       at: path,
       announced: metadata,
       clusterID: intake.clusterID,
-      hasMemory: { FreeMemory.allowsSecondIndex }
+      // The installation of the previous snapshot may have freed the old index, and be about to read the new one.
+      hasMemory: { [intake] in !intake.storage.hasWaitingInstall && FreeMemory.allowsSecondIndex }
     )
     self.file = file
     self.builder = builder

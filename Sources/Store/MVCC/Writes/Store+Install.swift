@@ -45,7 +45,9 @@ extension Store {
 
   private func readContentInPlaceOfIndex() throws(StorageError) -> StoreContent {
     index = KeyIndex()
-    Heap.trim()
+    Heap.shrink()
+    // The entries that follow the snapshot arrive at once, and need the memory of the builder's buffers.
+    defer { Heap.shrink() }
     return try StoreContent(reading: storage.base, leases: leases)
   }
 

@@ -12,6 +12,8 @@ struct DictionaryTrainer {
   private static let intervalBytesMax = 1 << 30
   /// Every so many samples, one is kept out of the training to judge its result.
   private static let samplesPerProbe = 8
+  /// Training takes 12 MiB, which a nearly full member needs for its buffers.
+  private static let freeBytesMin: Int = 48 << 20
 
   private var intervalBytes = sampleBytes
   private var offeredBytes = 0
@@ -36,6 +38,7 @@ struct DictionaryTrainer {
       intervalBytes = min(intervalBytes * Self.intervalGrowth, Self.intervalBytesMax)
       (offeredBytes, samples, sampledBytes) = (0, [], 0)
     }
+    guard FreeMemory.bytes ?? .max >= Self.freeBytesMin else { return nil }
     var (probes, training): ([[UInt8]], [[UInt8]]) = ([], [])
     for (index, sample) in samples.enumerated() {
       if index % Self.samplesPerProbe == 0 {

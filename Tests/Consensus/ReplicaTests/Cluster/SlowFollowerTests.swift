@@ -30,4 +30,22 @@ struct SlowFollowerTests {
     }
     #expect(slow.store.currentRevision == leader.store.currentRevision)
   }
+
+  @Test func aFollowerKeepsFewOfTheEntriesThatArriveBetweenTwoTurns() throws {
+    let cluster = try DirectCluster { $0.unappliedBytesMax = 5000 }
+    let leader = try cluster.elect()
+    let slow = cluster.followers[0]
+    let before: Int = slow.machine.logPayloadBytes
+    for call: UInt64 in 1...40 {
+      cluster.put(String(repeating: "k", count: 500) + "\(call)", call: call, at: leader)
+      cluster.turn(leader)
+    }
+    cluster.deliver()
+    #expect((4000..<6000).contains(slow.machine.logPayloadBytes - before))
+
+    cluster.pass(ticks: 50)
+    #expect(
+      leader.answers.count == 40 && slow.store.currentRevision == leader.store.currentRevision
+    )
+  }
 }

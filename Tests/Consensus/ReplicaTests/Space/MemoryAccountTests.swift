@@ -89,8 +89,8 @@ private final class SmallMember {
 }
 
 extension PeerMemory {
-  fileprivate init(bytes: Int, rejectsGrowth: Bool = true) {
-    let allowance = MemoryAllowance(bytes: bytes, unflushedBytes: 0, slackBytes: 0)
+  fileprivate init(bytes: Int, slackBytes: Int = 0, rejectsGrowth: Bool = true) {
+    let allowance = MemoryAllowance(bytes: bytes, unflushedBytes: 0, slackBytes: slackBytes)
     self.init(allowance, rejectsGrowth: rejectsGrowth)
   }
 }
@@ -125,26 +125,36 @@ struct MemoryAccountTests {
   }
 
   @Test(arguments: [true, false])
-  func aLeaderRejectsGrowthForAVoterThatItHearsFrom(isCurrentRelease: Bool) throws {
+  func membersRejectGrowthForASmallerVoter(isCurrentRelease: Bool) throws {
     let cluster = try DirectCluster {
       $0.dataMemory = MemoryAllowance(bytes: 1 << 30, unflushedBytes: 0, slackBytes: 0)
     }
     let leader = try cluster.elect()
     let small = cluster.followers[0]
+    let others = [leader, cluster.followers[1]]
     let id = try #require(cluster.id(of: small))
-    leader.machine.notePeerMemory([id: PeerMemory(bytes: 1000, rejectsGrowth: isCurrentRelease)])
+    func note(slackBytes: Int) {
+      let memory = PeerMemory(bytes: 1000, slackBytes: slackBytes, rejectsGrowth: isCurrentRelease)
+      for member in others { member.machine.notePeerMemory([id: memory]) }
+    }
+    func rejections() -> [Bool] { others.map(\.machine.memoryAccount.rejectsGrowth) }
+    note(slackBytes: 10_000)
     cluster.put("short", call: 1, at: leader)
     cluster.pass(ticks: 1)
-    #expect(!leader.machine.memoryAccount.rejectsGrowth)
+    #expect(rejections() == [false, false])
 
     cluster.put(String(repeating: "long", count: 500), call: 2, at: leader)
-    cluster.pass(ticks: 2)
-    #expect(leader.machine.memoryAccount.rejectsGrowth == isCurrentRelease)
+    cluster.pass(ticks: 1)
+    for tick in 0..<60 {
+      if tick == 30 { cluster.cutOff(small) }
+      cluster.pass(ticks: 1)
+      #expect(rejections() == [isCurrentRelease, isCurrentRelease])
+    }
     #expect(!leader.machine.memoryAccount.isFull)
 
-    cluster.cutOff(small)
-    cluster.pass(ticks: 30)
-    #expect(cluster.leader === leader && !leader.machine.memoryAccount.rejectsGrowth)
+    note(slackBytes: 0)
+    cluster.pass(ticks: 1)
+    #expect(rejections() == [false, false], "the voter cannot hold the data in any case")
   }
 
   @Test(arguments: [false, true])
