@@ -24,7 +24,7 @@ enum ProxyMemory {
   static func makeGuard() -> MemoryGuard? {
     MemoryBudget.process.limitBytes.map { limitBytes in
       MemoryGuard(
-        MemoryPolicy(limitBytes: limitBytes, loopCount: 1),
+        MemoryPolicy(limitBytes: limitBytes, loopCount: 1, reserveBytesMin: 2 * reserveBytes),
         usedBytes: { Heap.anonymousBytes },
         release: { Heap.shrink() }
       )
@@ -39,12 +39,18 @@ enum ProxyMemory {
     return Heap.anonymousBytes <= usedBytesMax
   }
 
+  /// Whether decoded events of this encoded size can be sent as one response. That copies their list, and encodes them.
+  static func canJoin(eventCount: Int, bytes: Int) -> Bool {
+    hasRoom(for: bytes + eventCount * MemoryLayout<Mvccpb.Event>.stride)
+  }
+
   /// The error for a response that is too large to be decoded and encoded again; nil if it fits.
   static func refusal(toDecode message: UnsafeRawBufferPointer) -> RPCStatus? {
     guard message.count > smallBytes,
       !hasRoom(for: 3 * message.count + elementBytes * elementCount(of: message))
     else { return nil }
-    let text: String = "the proxy has too little memory for a response of \(message.count) bytes"
+    let text: String =
+      "the proxy has too little memory for a response of \(message.count) bytes; request fewer keys at a time"
     return RPCStatus(.resourceExhausted, text)
   }
 

@@ -81,7 +81,7 @@ def test_large_responses(server):
         with pytest.raises(grpc.RpcError, match="larger than max"):
             read(server, proxy)
         list(pool.map(is_served, range(32)))
-        assert is_served(0)
+        assert [read(server, proxy, 400) for _ in range(3)] == [400] * 3
         assert set(pool.map(lambda _: read(server, proxy, 10), range(64))) == {10}
 
 
@@ -93,31 +93,41 @@ def test_a_response_of_many_pairs_in_a_namespace(server):
         assert read(server, proxy, 100_000) == 100_000
 
 
-def test_a_revision_of_many_events(server):
-    count = 800_000
-    fill(server, count, 6)
-    deletion = server.kv.DeleteRange(server.pb.DeleteRangeRequest(key=bulk.FIRST_KEY, range_end=bulk.END_KEY))
-    fields = {"key": bulk.FIRST_KEY, "range_end": bulk.END_KEY, "start_revision": deletion.header.revision}
-    with small_proxy(server) as proxy:
-        with watch_stream(server, proxy) as (create, responses), pytest.raises(grpc.RpcError, match="too little memory"):
+@pytest.mark.parametrize(("count", "value_bytes", "fits"), [(200_000, 6, True), (800_000, 6, False), (700, 100_000, False)])
+def test_a_large_revision(server, count, value_bytes, fits):
+    fill(server, count, value_bytes)
+    everything = {"key": bulk.FIRST_KEY, "range_end": bulk.END_KEY}
+    watch = {**everything, "prev_kv": value_bytes > 1000}
+    with small_proxy(server) as proxy, contextlib.ExitStack() as stack:
+        streams = []
+        for fields in (watch, {**watch, "fragment": True}, {"key": b"other"}):
+            create, responses = stack.enter_context(watch_stream(server, proxy))
             create(**fields)
-            list(responses)
-        with watch_stream(server, proxy) as (create, responses):
-            create(**fields, fragment=True)
-            while count > 0:
-                count -= len(next(responses).events)
+            assert next(responses).created
+            streams.append(responses)
+        whole, fragments, unrelated = streams
+        server.kv.DeleteRange(server.pb.DeleteRangeRequest(**everything))
+        response = next(whole)
+        if fits:
+            assert len(response.events) == count and not response.fragment
+        else:
+            assert response.canceled and "too little memory" in response.cancel_reason
+        while count > 0:
+            count -= len(next(fragments).events)
+        server.put(b"other", b"value")
+        assert next(unrelated).events
 
 
 def test_many_watches(server):
     def rejections(count: int) -> list[str]:
         reasons = []
         with watch_stream(server, proxy) as (create, responses):
-            for start in range(0, count, 500):
-                for number in range(start, start + 500):
-                    create(key=b"%08d" % number + bytes(2000))
-                reasons += [next(responses).cancel_reason for _ in range(500)]
+            for start in range(0, count, 100):
+                for number in range(start, start + 100):
+                    create(key=b"%08d" % number + bytes(20_000))
+                reasons += [next(responses).cancel_reason for _ in range(100)]
         return list(filter(None, reasons))
 
     with small_proxy(server) as proxy:
-        assert set(rejections(60_000)) == {"etcdserver: too many requests"}
-        eventually("the memory of closed watches is free", lambda: not rejections(5000))
+        assert set(rejections(7000)) == {"etcdserver: too many requests"}
+        eventually("the memory of closed watches is free", lambda: not rejections(500))

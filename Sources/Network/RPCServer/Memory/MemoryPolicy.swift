@@ -7,8 +7,6 @@ package struct MemoryPolicy: Sendable {
   package static let connectionBytes = 32 << 10
   /// A lighter connection is closed only when half of the reserve is used.
   private static let heavyBytesMin = 4 * connectionBytes
-  /// The reserve of a small process, which includes the pages of its program.
-  private static let reserveBytesMin = 56 << 20
 
   /// Memory is short when the process has more anonymous memory than this.
   package let markBytes: Int
@@ -19,8 +17,9 @@ package struct MemoryPolicy: Sendable {
   /// remains when half of the reserve is used.
   private let floorBytes: Int
 
-  package init(limitBytes: Int, loopCount: Int) {
-    reserveBytes = min(max(limitBytes / 8, Self.reserveBytesMin), limitBytes / 2)
+  /// `reserveBytesMin` is the reserve of a small process, which includes the pages of its program. The default is that of a member.
+  package init(limitBytes: Int, loopCount: Int, reserveBytesMin: Int = 56 << 20) {
+    reserveBytes = min(max(limitBytes / 8, reserveBytesMin), limitBytes / 2)
     markBytes = limitBytes - reserveBytes
     stepBytes = reserveBytes / 32 / loopCount
     floorBytes = limitBytes / 16 / loopCount

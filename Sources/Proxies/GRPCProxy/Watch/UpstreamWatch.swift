@@ -10,6 +10,8 @@ final class UpstreamWatch {
   var next: EventPosition
   /// Whether the server has confirmed the watch on the current stream.
   var isCreated = false
+  /// The fragments of a response that its clients take only as a whole, and their encoded size.
+  var gathered: (events: [Mvccpb.Event], bytes: Int) = ([], 0)
   /// The clients' watches, in the order in which they were added.
   private(set) var watchers: [ClientWatch] = []
 
@@ -44,7 +46,8 @@ final class UpstreamWatch {
       filters: form.filters.sorted().map { .init(rawValue: $0) },
       prevKV: form.wantsPreviousPair,
       watchID: id,
-      fragment: form.takesFragments
+      // A message that is too large would end the stream, which the watches of other clients share.
+      fragment: true
     )
   }
 }

@@ -5,7 +5,7 @@ import MartletRPCServer
 
 /// Handling of the server's responses.
 extension WatchGroup {
-  func received(_ response: Etcdserverpb.WatchResponse) {
+  func received(_ response: Etcdserverpb.WatchResponse, byteCount: Int) {
     if var new = response.header {
       // The events of a watch that catches up have an older revision than the server.
       if !response.events.isEmpty { new.revision = max(new.revision, header?.revision ?? 0) }
@@ -16,7 +16,31 @@ extension WatchGroup {
     guard let watch = watches[response.watchID] else { return }
     if response.canceled { return canceled(watch, response) }
     if response.events.isEmpty { return progressed(watch, response) }
-    deliver(watch, response)
+    let isWhole: Bool = !response.fragment && watch.gathered.events.isEmpty
+    if isWhole || watch.form.takesFragments { return deliver(watch, response) }
+    gather(watch, response, byteCount: byteCount)
+  }
+
+  /// Joins the fragments of a response, or cancels the watch if they do not fit into the memory.
+  private func gather(_ watch: UpstreamWatch, _ part: Etcdserverpb.WatchResponse, byteCount: Int) {
+    watch.gathered.events += part.events
+    watch.gathered.bytes += byteCount
+    guard ProxyMemory.canJoin(eventCount: watch.gathered.events.count, bytes: watch.gathered.bytes)
+    else {
+      watch.gathered = ([], 0)
+      drop(watch, tellsServer: true)
+      let cancellation = Etcdserverpb.WatchResponse(
+        header: header,
+        watchID: watch.id,
+        canceled: true,
+        cancelReason:
+          "the proxy has too little memory for a revision of this size; watch with `fragment`"
+      )
+      return canceled(watch, cancellation)
+    }
+    guard !part.fragment else { return }
+    let events: [Mvccpb.Event] = exchange(&watch.gathered, with: ([], 0)).events
+    deliver(watch, Etcdserverpb.WatchResponse(header: part.header, events: events))
   }
 
   /// The server has created a watch. It confirms watches in the order of the requests.

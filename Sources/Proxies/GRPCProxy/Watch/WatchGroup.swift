@@ -200,6 +200,7 @@ final class WatchGroup {
     watch.isCreated = false
     // The server begins with the first event of the revision, whatever came before.
     watch.next.number = 0
+    watch.gathered = ([], 0)
     creating.append(watch.id)
     beginning[watch.form] = watch
     send(.init(requestUnion: .createRequest(watch.request)))
@@ -223,7 +224,7 @@ extension WatchGroup: UpstreamSink {
       return
     }
     backoff.reset()
-    received(response)
+    received(response, byteCount: message.count)
   }
 
   func upstreamEnded(_ end: CallEnd) {
