@@ -188,6 +188,8 @@ final class UndoMethods: Sendable {
           guard done - reported >= Self.keysPerProgress else { return }
           reported = done
           try await lines.send(["done": .integer(done)])
+        // The message of a failure says so.
+        case .unsaved: break
         }
       }
     } catch {

@@ -412,6 +412,16 @@ def test_a_killed_undo_survives_the_compaction_of_its_revision(tmp_path, saved_v
         assert store.all() == pairs
 
 
+def test_it_warns_if_it_cannot_save_the_values(tmp_path, monkeypatch):
+    pairs = {f"n/{number:03}": "v" for number in range(300)}
+    with own_store(tmp_path) as store:
+        revision = store.fill(pairs)
+        store("del", "n/", "--prefix")
+        monkeypatch.setenv("TMPDIR", str(tmp_path / "missing"))
+        done = subprocess.run(store.command("undo", "n/", f"--rev={revision}", "--yes"), capture_output=True, text=True, check=True)
+        assert "may not be repeatable" in done.stderr and store.all() == pairs
+
+
 def test_a_failed_undo_survives_the_compaction_of_its_revision(tmp_path):
     pairs = {f"n/{number:03}": f"value {number}" for number in range(300)}
     with own_store(tmp_path) as store:

@@ -15,6 +15,8 @@ package struct UndoWriter {
     case omitted(key: [UInt8], UndoObstacle)
     /// This many of the planned keys have been handled.
     case progress(Int)
+    /// The values could not be saved, so an interruption may lose some. Nothing has been written yet.
+    case unsaved(InputError)
   }
 
   private let connection: Connection
@@ -102,6 +104,7 @@ package struct UndoWriter {
       rest = rest.dropFirst(batch.count)
       if case nil = export, plan.isFromHistory, plan.file != nil || !rest.isEmpty {
         export = Result { [plan] () throws(InputError) in try UndoExport.save(plan) }
+        if case .failure(let error) = export { try await report(.unsaved(error)) }
       }
       let remaining = try await commit(batch, report)
       try await report(

@@ -135,6 +135,8 @@ enum UndoCommand {
         try await writer.run { event in
           switch event {
           case .omitted(let key, let obstacle): try printer.addOmitted(key, obstacle)
+          case .unsaved(let error):
+            Streams.warn("Warning: if this undo is interrupted, it may not be repeatable: \(error)")
           case .progress(let done): if done < total { try work.advance(done, of: total) }
           }
         }
