@@ -18,7 +18,8 @@ extension ClusterView {
       let short: MemberHealth? = shortOfMemory
       var cause: String = short.map { "keys and leases fill the memory of \($0.label)" } ?? ""
       var steps: [Remedy] = short.map(memorySteps) ?? quotaSteps(for: fullest?.report)
-      steps.append(.init("Then disarm the alarm if it is still raised:", disarm))
+      let lastStep = Remedy("Then disarm the alarm if it is still raised:", disarm)
+      steps.append(lastStep)
       let absent: [String] = voters.filter { $0.report == nil }.map(\.label)
       if short == nil, fullest == nil, members.contains(where: { $0.report?.space != nil }) {
         if isNoSpaceOfAbsentMembers {
@@ -28,8 +29,8 @@ extension ClusterView {
           cause =
             "the members that respond have space, but also reject growth for a voter that is down"
           let raise: String =
-            "If \(Wording.list(absent)) had less memory than the others, start it with more, or delete keys."
-          steps = [.init(raise), .init("Otherwise, disarm the alarm:", disarm)]
+            "If \(Wording.list(absent)) had less memory than the others, start it with more, remove it, or delete keys."
+          steps = [.init(raise), lastStep]
         }
       }
       let summary = "the NOSPACE alarm is raised for \(names)"
@@ -156,7 +157,10 @@ extension ClusterView {
     }
     for member in members where member.role == .learner && member.state == .up && !member.runsEtcd {
       let promote = "martletctl member promote \(argument(for: member))"
-      let step = Remedy("Promote it at a voter's endpoint when it has caught up:", promote)
+      let step: Remedy =
+        member.report?.space?.isMemoryFull == true
+        ? .restart("Give it more memory first: as a voter, it would stop the cluster's writes.")
+        : Remedy("Promote it at a voter's endpoint when it has caught up:", promote)
       notes.append(
         Problem(
           .learnerNotPromoted,

@@ -6,12 +6,15 @@ package import MartletBase
 /// - An inherited alarm is one that was already raised when the member started, in its name or in that of no member: by
 ///   etcd before a take-over, or by an earlier release. An operator may also have raised it to stop writes, so it is
 ///   disarmed only after the store was seen full, or was compacted or defragmented.
+/// - The alarm of a member that is removed is disarmed by the others, as soon as they have space.
 /// - An alarm that a client raises while the member runs stays.
 package struct SpaceAlarmPolicy: Sendable {
   /// What the member sees at one moment.
   package struct Observation {
     /// The members in whose names NOSPACE is raised.
     package var alarms: Set<MemberID>
+    /// Those of them that were removed from the cluster.
+    package var removed: Set<MemberID> = []
     package var isFull: Bool
     package var hasLeader: Bool
     package var compactedRevision: Revision
@@ -84,6 +87,7 @@ package struct SpaceAlarmPolicy: Sendable {
     inherited.formIntersection(seen.alarms)
     if seen.isFull || seen.compactedRevision > compactedAtStart { mayDisarmInherited = true }
     guard !seen.isFull else { return [] }
-    return (mayDisarmInherited ? inherited : []).union(own == .raised ? [member] : [])
+    let others: Set<MemberID> = mayDisarmInherited ? inherited : []
+    return others.union(seen.removed.subtracting(inherited)).union(own == .raised ? [member] : [])
   }
 }

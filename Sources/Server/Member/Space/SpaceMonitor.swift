@@ -136,12 +136,13 @@ package final class SpaceMonitor: Sendable {
 
   private func reviewAlarms() {
     guard alarms.withLock({ $0.hasInherited }) else { return inheritAlarmsWhenUpToDate() }
-    let seen = SpaceAlarmPolicy.Observation(
+    var seen = SpaceAlarmPolicy.Observation(
       alarms: raisedAlarms,
       isFull: quota.isFull,
       hasLeader: member.status.hasLeader,
       compactedRevision: store.compactedRevision
     )
+    seen.removed = seen.alarms.filter(member.status.memberList.isRemoved)
     for id in alarms.withLock({ $0.review(seen, of: member.memberID) }) {
       var fields = sizeFields
       fields["member-id"] = "\(id)"

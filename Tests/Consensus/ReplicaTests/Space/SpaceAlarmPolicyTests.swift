@@ -8,16 +8,18 @@ struct SpaceAlarmPolicyTests {
   private func review(
     _ policy: inout SpaceAlarmPolicy,
     alarms: Set<MemberID> = [],
+    removed: Set<MemberID> = [],
     isFull: Bool = false,
     hasLeader: Bool = true,
     compacted: Int64 = 0
   ) -> Set<MemberID> {
-    let seen = SpaceAlarmPolicy.Observation(
+    var seen = SpaceAlarmPolicy.Observation(
       alarms: alarms,
       isFull: isFull,
       hasLeader: hasLeader,
       compactedRevision: Revision(compacted)
     )
+    seen.removed = removed
     return policy.review(seen, of: Self.own)
   }
 
@@ -27,6 +29,14 @@ struct SpaceAlarmPolicyTests {
     for _ in 0..<SpaceAlarmPolicy.proposalReviewsMax { _ = review(&policy) }
     #expect(!policy.hasOwnAlarm)
     #expect(review(&policy, alarms: [Self.own]).isEmpty, "an operator has raised this one")
+  }
+
+  @Test func theAlarmOfARemovedMemberIsDisarmedWhenThereIsSpace() {
+    var policy = SpaceAlarmPolicy(hasRaisedAlarm: false)
+    let other: Set<MemberID> = [MemberID(2)]
+    #expect(review(&policy, alarms: other).isEmpty)
+    #expect(review(&policy, alarms: other, removed: other, isFull: true).isEmpty)
+    #expect(review(&policy, alarms: other, removed: other) == other)
   }
 
   @Test func proposalsAreHalfASecondApart() {
