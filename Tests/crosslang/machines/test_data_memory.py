@@ -224,15 +224,34 @@ def test_the_data_fits_a_member_that_is_down(api):  # noqa: F811
         churn(api, others, 2000, 100_000)
         assert any("another member's memory" in error for error in fill(api, others, 2000))
         Operator(others[0]).wait_for_problem("NOSPACE", f"If {small.name} had less memory")
-        small.start()
+        small.start(wait=False)
+        Operator(small).wait_for_problem("NOSPACE", f"give {small.name} more memory")
         check_equal_stores(api, cluster.members)
+
+
+@pytest.mark.exhaustive
+def test_the_removal_of_a_full_member_ends_its_alarm(api):  # noqa: F811
+    cluster = Cluster("martlet", flags=SPACE)
+    *others, small = cluster.members
+    with nested_group() as group, contextlib.ExitStack() as stack:
+        confine(small, group)
+        stack.enter_context(cluster)
+        fill(api, [small], 2000)
+        Operator(small).wait_for_problem("NOSPACE", "more memory")
+        request = api.pb.MemberRemoveRequest(ID=status(api, small).header.member_id)
+        small.kill()
+        with api.patient(others[0]) as channel:
+            eventually("the removal", lambda: api.grpc.ClusterStub(channel).MemberRemove(request, timeout=30))
+        Operator(others[0]).wait_until_healthy()
+        churn(api, others, 2000, 4000)
 
 
 @pytest.mark.parametrize(("limits", "key_bytes", "live_mebibytes", "watcher_count"), [
     pytest.param([128], 48, 75, 2, marks=pytest.mark.exhaustive),
-    pytest.param([256] * 3, 48, 180, 20, marks=pytest.mark.long),
-    pytest.param([256] * 3, 1000, 190, 20, marks=pytest.mark.long),
-    pytest.param([1024], 48, 800, 1, marks=pytest.mark.long),
+    pytest.param([256] * 3, 48, 170, 20, marks=pytest.mark.long),
+    pytest.param([256] * 3, 1000, 180, 20, marks=pytest.mark.long),
+    pytest.param([512], 48, 360, 1, marks=pytest.mark.long),
+    pytest.param([1024], 48, 750, 1, marks=pytest.mark.long),
 ])
 def test_full_members_recover_after_a_deletion(api, limits, key_bytes, live_mebibytes, watcher_count):  # noqa: F811
     with limited(Cluster("martlet", size=len(limits), flags=SPACE), limits) as cluster:
@@ -297,14 +316,17 @@ def test_roles_have_a_share_of_the_memory(api):  # noqa: F811
 @pytest.mark.long
 @pytest.mark.release("0.6.0")
 def test_a_directory_that_the_last_release_has_outgrown(api):  # noqa: F811
-    """0.6.0 is killed after this many keys with 128 MiB. It has no limit here, because its debug build would thrash instead."""
+    """0.6.0 is killed after this many ascending keys with 128 MiB. It has no limit here, because its debug build would thrash instead."""
     with nested_group() as group, contextlib.closing(run_release(Member("martlet", SPACE))) as member:
-        churn(api, [member.start()], 48, 952_000)
+        with api.patient(member.start()) as channel:
+            writer = Writer(channel, 0, 48)
+            for _ in range(951_000 // writer.key_count):
+                writer.write(deletes=True)
         member.kill()
         del member.command
         confine(member, group).start(wait=False)
         eventually("a compaction", lambda: member.process.poll() is not None
                    or "finished scheduled compaction" in member.whole_log(), 120)
-        assert member.process.poll() is None, member.log()
+        assert member.process.poll() is None, "the member was killed"
         Operator(member).wait_until_healthy()
         churn(api, [member], 48, 2_000_000)

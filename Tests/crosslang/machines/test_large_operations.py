@@ -12,12 +12,13 @@ from cluster_load import check_equal_stores, eventually
 from harness import STEADY, Cluster, Member
 from member_tools import tool
 from semantics import CHANNEL_OPTIONS
-from support import bulk, fixtures
+from support import bulk, fixtures, unlinted
 from support.memory_limit import confine, nested_group
 
 pytestmark = [pytest.mark.root, pytest.mark.may_skip("cgroup")]
 
 api = fixtures.api
+small_disk = unlinted.small_disk
 
 COUNT = 200_000
 KEY_BYTES = 204
@@ -119,6 +120,24 @@ def test_a_kill_between_two_pieces_loses_and_repeats_nothing(api, tmp_path):
         assert (response.count, response.header.revision) == (0, revision)
         before = api.pb.RangeRequest(**ALL, count_only=True, revision=revision - 1)
         assert kv.Range(before, **CALL).count == COUNT
+        member.stop()
+        assert count_keys(api, member.start()) == 0 and "damaged" not in member.whole_log()
+
+
+@pytest.mark.exhaustive
+def test_a_start_on_a_disk_that_became_full_between_two_pieces(api, small_disk, tmp_path):
+    with contextlib.closing(Member("martlet", [bulk.FLAG], data_dir=small_disk)) as member:
+        member.log_name = str(tmp_path / "server.log")
+        with connect(member.start()) as channel:
+            bulk.fill(channel, COUNT, KEY_BYTES, 10)
+            member.stop()
+            member.start()
+            filler = unlinted.fill(small_disk)
+            delete(api, channel)
+        eventually("a failed flush", lambda: "flush failed" in member.whole_log())
+        member.kill()
+        assert count_keys(api, member.start()) == 0
+        os.remove(filler)
         member.stop()
         assert count_keys(api, member.start()) == 0 and "damaged" not in member.whole_log()
 

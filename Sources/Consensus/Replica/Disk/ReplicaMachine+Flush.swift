@@ -59,8 +59,13 @@ extension ReplicaMachine {
     if hasFullBacklog, !isAlone { raft.stepDown() }
   }
 
-  /// Whether applying waits for the flusher, so that memory stays bounded.
-  var hasFullBacklog: Bool { store.backlogBytes >= unflushedBytesMax.backlog }
+  /// Whether applying waits for the flusher, so that memory stays bounded. A nearly full member cannot hold the writes that follow a
+  /// large deletion beside its tombstones. On a full disk, those writes may be needed to make room.
+  var hasFullBacklog: Bool {
+    let countsTombstones: Bool = space.memory.isNearlyFull && !flushes.isStoreFull
+    return (countsTombstones ? store.unflushedBytes : store.backlogBytes)
+      >= unflushedBytesMax.backlog
+  }
 
   /// Reports that the flusher has made the sealed memtable durable, up to `mark`.
   package func flushed(to mark: LogMark) {

@@ -58,6 +58,9 @@ package struct MemoryAccount: Equatable, Sendable {
   /// Whether this member's own memory has no capacity for more data.
   package var isFull: Bool { isAtLimit || isAtCeiling }
 
+  /// Whether less than an eighth of the limit is free, counting history and gaps.
+  var isNearlyFull: Bool { bytesMax > 0 && bytesReserved > bytesMax / 8 * 7 }
+
   /// Whether writes that add data are rejected.
   package var rejectsGrowth: Bool { isFull || isPeerFull }
 

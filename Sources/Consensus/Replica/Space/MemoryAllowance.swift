@@ -9,7 +9,9 @@ package struct MemoryAllowance: Equatable, Sendable {
   package let slackBytes: Int
 
   /// The process without data, including the pages of the program that it runs.
-  private static let processBytes: Int = 32 << 20
+  private static let processBytes: Int = 24 << 20
+  /// The entries of the log in memory, and other buffers that shrink with the budget.
+  private static let bufferBytes: Int = 128 << 20
   /// What a deletion needs for each key until it is flushed.
   private static let deletionBytesPerKey: Int = 16
 
@@ -19,13 +21,14 @@ package struct MemoryAllowance: Equatable, Sendable {
     self.slackBytes = slackBytes
   }
 
-  /// Nil if the budget has no limit. A sixteenth of the limit is left for caches and the log.
+  /// Nil if the budget has no limit. A sixteenth of the limit is left for the slack, and for gaps in the heap.
   package init?(_ budget: MemoryBudget) {
     guard let limit = budget.limitBytes, limit > 0 else { return nil }
     // The memtables, and the pages that LMDB keeps from its largest transaction.
     let unflushedBytes: Int = 2 * ReplicaConfiguration.storageBacklogBytesMax(for: budget)
+    let otherBytes: Int = Self.processBytes + budget.scaled(Self.bufferBytes) + limit / 16
     self.init(
-      bytes: max(limit - Self.processBytes - limit / 16, limit / 4 + unflushedBytes),
+      bytes: max(limit - otherBytes, limit / 4 + unflushedBytes),
       unflushedBytes: unflushedBytes,
       slackBytes: limit / 32 + budget.scaled(64 << 20)
     )

@@ -18,8 +18,16 @@ private final class SmallMember {
   var account: MemoryAccount { member.machine.memoryAccount }
   var store: Store { member.store }
 
-  init(quotaBytes: Int? = .max, bytesMax: Int = SmallMember.bytesMax) throws {
+  init(
+    quotaBytes: Int? = .max,
+    bytesMax: Int = SmallMember.bytesMax,
+    backlogBytesMax: Int? = nil
+  ) throws {
     member = try DirectMember {
+      if let backlogBytesMax {
+        $0.memtableBytesMax = backlogBytesMax / 2
+        $0.storageBacklogBytesMax = backlogBytesMax
+      }
       $0.compaction = quotaBytes.map { .space(bytesMax: $0, retentionNanoseconds: 0) }
       $0.dataMemory = MemoryAllowance(
         bytes: bytesMax,
@@ -155,6 +163,23 @@ struct MemoryAccountTests {
     note(slackBytes: 0)
     cluster.pass(ticks: 1)
     #expect(rejections() == [false, false], "the voter cannot hold the data in any case")
+  }
+
+  @Test(arguments: [false, true])
+  func writesWaitForALargeDeletionOnlyAtAFullMember(isFull: Bool) throws {
+    let small = try SmallMember(backlogBytesMax: 64 << 10)
+    for _ in 0..<10 { small.put(Self.longPrefix) }
+    if isFull { small.fill { small.put(Self.longPrefix) } }
+    let deletion: Int64 = small.store.currentRevision.rawValue + 1
+    small.applyWithoutStoreWork(
+      .deleteRange,
+      Etcdserverpb.DeleteRangeRequest(key: [0], rangeEnd: [0])
+    )
+    small.applyWithoutStoreWork(.put, Etcdserverpb.PutRequest(key: [1]))
+    #expect(small.store.currentRevision.rawValue == deletion + (isFull ? 0 : 1))
+
+    small.apply(.put, Etcdserverpb.PutRequest(key: [2]))
+    #expect(small.store.currentRevision.rawValue == deletion + 2)
   }
 
   @Test(arguments: [false, true])
