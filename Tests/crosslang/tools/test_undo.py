@@ -388,9 +388,11 @@ def saved_values(tmp_path_factory, monkeypatch):
     return lambda: list(directory.glob("martletctl-undo-*"))
 
 
+@pytest.mark.exhaustive
 def test_a_killed_undo_survives_the_compaction_of_its_revision(tmp_path, saved_values):
-    pairs = {f"n/{number:03}": f"value {number}" for number in range(300)}
-    with own_store(tmp_path, "--max-txn-ops=2") as store:
+    """A limit on the user's rate makes the undo slow enough to be killed after its first transaction."""
+    pairs = {f"n/{number:04}": f"value {number}" for number in range(4000)}
+    with own_store(tmp_path) as store:
         revision = store.fill(pairs)
         store("del", "n/", "--prefix")
         store("undo", "n/", f"--rev={revision}", "--yes")
@@ -402,7 +404,7 @@ def test_a_killed_undo_survives_the_compaction_of_its_revision(tmp_path, saved_v
             store(*words.split())
         undo = store.command("--user=slow:pw", "undo", "n/", f"--rev={revision}", "--yes")
         with subprocess.Popen(undo, stdout=subprocess.DEVNULL) as process:
-            while process.poll() is None and not store("--user=root:pw", "get", "n/000"):
+            while process.poll() is None and not store("--user=root:pw", "get", "n/0000"):
                 pass
             process.kill()
         store("--user=root:pw", "auth", "disable")
