@@ -60,7 +60,7 @@ extension ReplicaMachine {
   }
 
   /// Whether applying waits for the flusher, so that memory stays bounded. A nearly full member cannot hold the writes that follow a
-  /// large deletion beside its tombstones. On a full disk, those writes may be needed to make room.
+  /// large deletion beside its tombstones. On a full disk, those writes may be needed to free space.
   var hasFullBacklog: Bool {
     let countsTombstones: Bool = space.memory.isNearlyFull && !flushes.isStoreFull
     return (countsTombstones ? store.unflushedBytes : store.backlogBytes)
