@@ -668,7 +668,7 @@ let package = Package(
     tests("Support/JSONTests", on: ["Base", "JSON"]),
     tests("Support/PrometheusTests", on: ["Base", "Prometheus"], [metrics]),
     tests("Support/TerminalTests", on: ["Terminal"]),
-    tests("Support/ThreadsTests", on: ["Threads"]),
+    tests("Support/ThreadsTests", on: ["Base", "Threads"]),
     tests("Support/YAMLTests", on: ["YAML"]),
     tests("Network/DiscoveryTests", on: ["Discovery"], [nioCore, nioPosix]),
     tests(

@@ -4,8 +4,8 @@
 
 Each FD is one namespace's tun device: what is read there is an IP packet, whose last byte of the
 destination says which FD, from 1 on, it goes to. Lines of JSON on stdin change a link, both given
-by number: {"from": 1, "to": 2, "loss": 0.1, "delay": 0.02, "jitter": 0.01, "duplicate": 0.01}. What
-is left out is zero. Each is answered by a line on stdout once it holds: how many packets came so far,
+by number: {"from": 1, "to": 2, "loss": 0.1, "delay": 0.02, "jitter": 0.01, "duplicate": 0.01}. A
+"rate" limits the bytes per second. What is left out is zero. Each is answered by a line on stdout once it holds: how many packets came so far,
 and how many of them were lost, delayed and repeated. The end of stdin ends it.
 """
 
@@ -21,7 +21,9 @@ PACKET_BYTES_MAX = 65_536
 # Packets that wait for their time. More are dropped, as by a router.
 WAITING_MAX = 20_000
 DESTINATION_END = 19  # The last byte of an IPv4 packet's destination.
-PERFECT = {"loss": 0.0, "delay": 0.0, "jitter": 0.0, "duplicate": 0.0}
+PERFECT = {"loss": 0.0, "delay": 0.0, "jitter": 0.0, "duplicate": 0.0, "rate": 0.0}
+# A link with a rate drops the packets that would wait for longer.
+BACKLOG_SECONDS_MAX = 0.3
 
 
 class Switch:
@@ -30,6 +32,7 @@ class Switch:
         self.ports = ports
         self.links: dict[tuple[int, int], dict] = {}
         self.waiting: list[tuple[float, int, int, bytes, tuple[int, int]]] = []
+        self.busy_until: dict[tuple[int, int], float] = {}
         self.count = 0
         self.counts = dict.fromkeys(("packets", "lost", "delayed", "repeated"), 0)
 
@@ -53,15 +56,19 @@ class Switch:
         rule = self.links.get((source, target))
         if not rule:
             return self.deliver(target, packet)
-        if self.random.random() < rule["loss"]:
+        backlog = max(0.0, self.busy_until.get((source, target), 0) - time.monotonic())
+        if self.random.random() < rule["loss"] or backlog > BACKLOG_SECONDS_MAX:
             self.counts["lost"] += 1
             return
+        if rule["rate"]:
+            backlog += len(packet) / rule["rate"]
+            self.busy_until[(source, target)] = time.monotonic() + backlog
         copies = 2 if self.random.random() < rule["duplicate"] else 1
         self.counts["repeated"] += copies - 1
         self.counts["delayed"] += rule["delay"] > 0
         for _ in range(copies):
             # Each has its own, so jitter also changes their order.
-            delay = max(0.0, rule["delay"] + rule["jitter"] * self.random.uniform(-1, 1))
+            delay = backlog + max(0.0, rule["delay"] + rule["jitter"] * self.random.uniform(-1, 1))
             if len(self.waiting) < WAITING_MAX:
                 self.count += 1
                 heapq.heappush(self.waiting, (

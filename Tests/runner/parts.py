@@ -24,7 +24,7 @@ COVERAGE_TEST = "everyNamedStateIsReached"
 # Without the cache, each worker of each later part rewrites the assertions of all test files again.
 CACHE_BYTECODE = {"PYTHONDONTWRITEBYTECODE": ""}
 BENCHMARKS = ("switch", "compare", "compare_cluster", "failover", "library", "v2", "store", "backup", "real", "load", "handshakes",
-              "recovery", "memory")
+              "recovery", "memory", "partial")
 LONG_FORM = {"MARTLET_LONG": "1"}
 SHORT_FORM = {"MARTLET_LONG": "0"}
 # Chosen here, so that the command that repeats a failure has it.

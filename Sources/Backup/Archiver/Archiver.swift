@@ -49,30 +49,30 @@ package final class Archiver: Sendable {
 
   /// The background job. Uploads continue after its cancellation, until `stop`.
   package func run() async {
-    await WorkerThread.run(name: "martlet-lag", closing: progress.ledgerChanges) { [self] in
+    await BlockingWork.runJob(name: "martlet-lag", closing: progress.ledgerChanges) { [self] in
       runBlocking()
     }
   }
 
   /// Runs the background job on the calling thread, until `stop`.
   package func runBlocking() {
-    WorkerThread(name: "martlet-backup") { [self] in
+    startThread(name: "martlet-backup") { [self] in
       SegmentUploader(member: member, target: target, progress: progress, fence: fence).run(
         segmentWakeups
       )
-    }.detach()
-    WorkerThread(name: "martlet-bases") { [self] in
+    }
+    startThread(name: "martlet-bases") { [self] in
       BaseKeeper(member: member, target: target, progress: progress, writer: baseWriter)
         .run(baseWakeups)
-    }.detach()
-    WorkerThread(name: "martlet-verify") { [self] in
+    }
+    startThread(name: "martlet-verify") { [self] in
       BackupVerifier(
         member: member,
         target: target,
         progress: progress,
         wakeups: verifierWakeups
       ).run()
-    }.detach()
+    }
     var monitor = BackupMonitor(
       member: member,
       progress: progress,
@@ -82,6 +82,19 @@ package final class Archiver: Sendable {
     monitor.lagMax += target.uploadInterval
     monitor.run(progress.ledgerChanges)
   }
+
+  /// Blocks until the thread can be created, or the job has ended.
+  private func startThread(name: String, _ body: @escaping @Sendable () -> Void) {
+    repeat {
+      do throws(ThreadError) {
+        return try WorkerThread(name: name, body).detach()
+      } catch {
+        member.logger.warning("cannot start the backup; retrying", metadata: ["cause": "\(error)"])
+      }
+    } while progress.ledgerChanges.sleep(nanoseconds: Self.threadRetryNanoseconds)
+  }
+
+  private static let threadRetryNanoseconds: UInt64 = 5_000_000_000
 
   /// Lets a stopping leader upload the applied entries. It may not do so after its successor's
   /// first entry, and that successor may be stopping too. Blocks.

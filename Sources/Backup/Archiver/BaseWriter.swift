@@ -64,7 +64,7 @@ final class BaseWriter: Sendable {
   ) throws -> (BackupObject, StreamPosition) {
     let results = Mailbox<Result<(BackupObject, StreamPosition), any Error>>()
     // Each snapshot gets a new thread, with its own priority.
-    WorkerThread(name: "martlet-base") { [self] in
+    try WorkerThread(name: "martlet-base") { [self] in
       if !isUrgent { WorkerThread.lowerPriority() }
       results.post(Result { try export(to: stream.history, term: stream.term, isUrgent: isUrgent) })
     }.join()

@@ -40,7 +40,7 @@ package struct HistoryCloser: Sendable {
       record.needsClosing(history, using: url, by: member.writer(in: view))
     else { return false }
     let entry = ClosingEntry(of: history, at: view.position.index)
-    WorkerThread(name: "martlet-close") { [member] in
+    let thread: WorkerThread? = try? WorkerThread(name: "martlet-close") { [member] in
       var metadata: Logger.Metadata = ["url": "\(record.url)/\(history)"]
       do {
         let store: any ObjectStore = try member.openTarget(at: record.url)
@@ -52,7 +52,14 @@ package struct HistoryCloser: Sendable {
         metadata["cause"] = "\(error)"
         member.logger.warning("cannot close the former backup", metadata: metadata)
       }
-    }.detach()
+    }
+    thread?.detach()
+    if thread == nil {
+      member.logger.warning(
+        "cannot close the former backup",
+        metadata: ["cause": "no thread can be started"]
+      )
+    }
     return true
   }
 }

@@ -67,7 +67,7 @@ package final class BackupReplay<Storage: ReplayStorage> {
   /// part of a damaged object is ever used. Throws `ObjectFailure`, or a local error.
   func apply(_ segments: [BackupObject], until limit: ReplayLimit, progress: BackupProgress) throws
   {
-    let reader = SegmentReader(
+    let reader = try SegmentReader(
       segments,
       after: position.index,
       from: source.store,

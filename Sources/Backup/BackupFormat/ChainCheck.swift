@@ -20,10 +20,10 @@ struct ChainCheck {
     let phase = "finding the latest restorable point"
     let totalBytes = ([base] + chain).storedBytes
     do {
-      let snapshot = ObjectPrefetcher([base], from: source.store, keys: source.keys)
+      let snapshot = try ObjectPrefetcher([base], from: source.store, keys: source.keys)
       let first = try snapshot.skip(base) { try progress(phase, snapshot.storedBytes, totalBytes) }
       (position, isEncrypted) = (first.description.end, first.isEncrypted)
-      let segments = ObjectPrefetcher(
+      let segments = try ObjectPrefetcher(
         chain,
         from: source.store,
         keys: source.keys,

@@ -101,7 +101,7 @@ package final class HistoryCheck {
   private func readUnvisited(_ progress: BackupProgress) throws {
     let rest = catalog.segments.filter { !visited.contains($0) }
     let (phase, totalBytes) = ("reading the other segments", rest.storedBytes)
-    let prefetcher = ObjectPrefetcher(rest, from: source.store, keys: source.keys)
+    let prefetcher = try ObjectPrefetcher(rest, from: source.store, keys: source.keys)
     for segment in rest {
       try recordingFailure {
         _ = try prefetcher.skip(segment) { try progress(phase, prefetcher.storedBytes, totalBytes) }

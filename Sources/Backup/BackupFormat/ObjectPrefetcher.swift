@@ -51,30 +51,38 @@ final class ObjectPrefetcher {
     keys: [SecretKey],
     requiresEncryption: Bool = false,
     threadsMax: Int = ObjectPrefetcher.threadsMax
-  ) {
+  ) throws {
     let count = min(objects.count, threadsMax)
+    let lanes: [Lane] = (0..<count).map { _ in Lane() }
     self.objects = objects
-    lanes = (0..<count).map { _ in Lane() }
-    threads = lanes.enumerated().map { first, lane in
-      WorkerThread(name: "martlet-fetch") {
-        var aheadBytes = 0
-        for place in stride(from: first, to: objects.count, by: count) {
-          guard !lane.items.hasClosed else { return }
-          let object = objects[place]
-          let decoder = ObjectDecoder(object, keys: keys, requiresEncryption: requiresEncryption)
-          Self.fetch(object, with: decoder, from: store, into: lane, aheadBytes: &aheadBytes)
-        }
+    self.lanes = lanes
+    threads = try WorkerThread.pool(
+      of: count,
+      name: { _ in "martlet-fetch" },
+      stop: { Self.close(lanes) }
+    ) { first in
+      let lane: Lane = lanes[first]
+      var aheadBytes = 0
+      for place in stride(from: first, to: objects.count, by: count) {
+        guard !lane.items.hasClosed else { return }
+        let object = objects[place]
+        let decoder = ObjectDecoder(object, keys: keys, requiresEncryption: requiresEncryption)
+        Self.fetch(object, with: decoder, from: store, into: lane, aheadBytes: &aheadBytes)
       }
     }
   }
 
   /// Waits for the requests in flight; `ObjectStore.cancel` ends them.
   deinit {
+    Self.close(lanes)
+    for thread in threads { thread.join() }
+  }
+
+  private static func close(_ lanes: [Lane]) {
     for lane in lanes {
       lane.items.close()
       lane.credits.close()
     }
-    for thread in threads { thread.join() }
   }
 
   /// The object of the next piece; nil after the last object.

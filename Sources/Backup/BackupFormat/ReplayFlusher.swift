@@ -15,7 +15,7 @@ final class ReplayFlusher {
 
   private let store: Store
   private let storage: any RevisionStorage
-  private var running: (thread: WorkerThread, outcome: Outcome)?
+  private var running: (thread: WorkerThread?, outcome: Outcome)?
   /// Whether compacted revisions remained at the last `wait`. Their removal needs another flush.
   private(set) var isCompacting = false
 
@@ -28,17 +28,19 @@ final class ReplayFlusher {
   func begin(_ job: FlushJob?) {
     precondition(running == nil, "a flush is in progress")
     let outcome = Outcome()
-    let thread = WorkerThread(name: "martlet-store") { [store, storage] in
+    let flush: @Sendable () -> Void = { [store, storage] in
       let result = Result { () throws(StorageError) in try Self.run(job, of: store) }
       storage.dropResidentPages()
       outcome.value.withLock { $0 = result }
     }
+    let thread: WorkerThread? = try? WorkerThread(name: "martlet-store", flush)
+    if thread == nil { flush() }
     running = (thread, outcome)
   }
 
   func wait() throws(StorageError) {
     guard let (thread, outcome) = running.take() else { return }
-    thread.join()
+    thread?.join()
     isCompacting = try outcome.value.withLock { $0 }.get()
   }
 

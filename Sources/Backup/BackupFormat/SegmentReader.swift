@@ -48,9 +48,9 @@ package final class SegmentReader {
     keys: [SecretKey],
     requiresEncryption: Bool,
     parallelReadsMax: Int? = nil
-  ) {
+  ) throws {
     lastIndex = index
-    prefetcher = ObjectPrefetcher(
+    prefetcher = try ObjectPrefetcher(
       segments,
       from: store,
       keys: keys,

@@ -191,7 +191,7 @@ package struct BackupFollower {
   }
 
   private mutating func apply(_ chain: [BackupObject], after index: LogIndex) throws {
-    let reader = SegmentReader(
+    let reader = try SegmentReader(
       chain,
       after: index,
       from: source.store,

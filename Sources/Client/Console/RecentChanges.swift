@@ -1,3 +1,4 @@
+import MartletBase
 import MartletClient
 import MartletJSON
 import MartletKeyTools
@@ -40,16 +41,12 @@ struct RecentChanges: Sendable {
     isExhaustive: Bool,
     _ connection: Connection
   ) async throws -> RecentChanges {
-    let late = ConsoleFailure(502, "The search of the history timed out.")
-    return try await withThrowingTaskGroup(of: RecentChanges?.self) { group in
-      group.addTask { try await search(scope, spanMax: isExhaustive ? .max : spanMax, connection) }
-      group.addTask {
-        try await Task.sleep(for: max(timeout, connection.timeout))
-        return nil
+    try await withTimeout(max(timeout, connection.timeout)) { () async throws -> RecentChanges in
+      do {
+        return try await search(scope, spanMax: isExhaustive ? .max : spanMax, connection)
+      } catch  where Task.isCancelled {
+        throw ConsoleFailure(502, "The search of the history timed out.")
       }
-      defer { group.cancelAll() }
-      guard let found = try await group.next() ?? nil else { throw late }
-      return found
     }
   }
 

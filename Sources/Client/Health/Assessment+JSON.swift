@@ -54,6 +54,31 @@ extension Assessment {
       "backup": report.backup.map { json($0) }, "operations": .array(report.operations.map(json)),
       "memory": report.memory.map { json($0) }, "space": report.space.map { json($0) },
       "recent_crashes": report.memory.map { _ in .integer(report.recentCrashes) },
+      "progress": report.progress.map { json($0) },
+    ]
+  }
+
+  private static func json(_ progress: Martletpb.ProgressReport) -> JSONValue {
+    let links: [JSONValue] = progress.links.map {
+      [
+        "member_id": hex($0.memberID), "round_trips": $0.roundTrips.map { json($0) },
+        "failure": text($0.failure),
+      ]
+    }
+    return [
+      "readiness": .string(progress.readiness), "has_read": .bool(progress.hasRead),
+      "syncs": progress.syncs.map { json($0) },
+      "scheduling_delays": progress.schedulingDelays.map { json($0) },
+      "timeouts": .integer(progress.timeouts), "links": .array(links),
+    ]
+  }
+
+  private static func json(_ timings: Martletpb.Timings) -> JSONValue {
+    [
+      "count": .integer(timings.count), "total_microseconds": .integer(timings.totalMicroseconds),
+      "max_microseconds": .integer(timings.maxMicroseconds),
+      "slow_count": .integer(timings.slowCount),
+      "slow_microseconds": .integer(timings.slowMicroseconds),
     ]
   }
 

@@ -36,6 +36,10 @@ extension Assessment {
     let sections: [(heading: String, lines: [String])] = [
       ("Alarms", alarms.isEmpty ? ["none"] : alarms), ("Space", Self.space(cluster)),
       ("Memory", Self.memory(cluster)),
+      (
+        "Last minute",
+        cluster.members.compactMap { member in member.timingText.map { "\(member.label): \($0)" } }
+      ),
       ("In progress", Self.operations(cluster)), ("Backup", cluster.backupLines),
       ("Standby of", cluster.standbyLines),
       ("Certificates", certificates(cluster)), ("Versions", Self.versions(cluster)),
@@ -198,7 +202,10 @@ extension MemberHealth {
   fileprivate var stateText: String {
     if state == .down, awaitsRepair { return "repairing" }
     if state == .down, let downTime { return "down for \(downTime)" }
-    guard state == .up, !isWorking else { return state.rawValue }
+    guard state == .up else { return state.rawValue }
+    if isWorking {
+      return readiness == .lagging ? "behind" : readiness == .starting ? "starting" : state.rawValue
+    }
     if report?.divergence != nil { return "diverged" }
     return report?.isRepairing == true ? "repairing" : "disk failure"
   }

@@ -31,7 +31,7 @@ package struct Assessment: Sendable {
   package init(_ endpoints: [EndpointResult], certificate: ClientCertificate? = nil, now: Int64) {
     (self.endpoints, self.certificate, self.now) = (endpoints, certificate, now)
     var combined = ClusterView(combining: endpoints.compactMap(\.view))
-    combined?.noteRepairs(at: endpoints)
+    combined?.noteFailures(at: endpoints)
     cluster = combined
     guard let cluster else {
       assessWithoutView()
@@ -45,13 +45,19 @@ package struct Assessment: Sendable {
       ? cluster.standbyProblems + cluster.diskSpaceProblems
       : cluster.availabilityProblems(asked: endpoints.map(\.endpoint)) + cluster.alarmProblems
         + cluster.spaceProblems + cluster.limitProblems
+    // Causes come before their effects, but slowness does not explain a member that is down.
+    let slowness: [Problem] = cluster.slownessProblems
+    found = cluster.voters.allSatisfy(\.isWorking) ? slowness + found : found + slowness
     found =
-      cluster.divergenceProblems + cluster.excludedMemberProblems + found + cluster.keptFileProblems
+      cluster.divergenceProblems + cluster.excludedMemberProblems
+      + cluster.certificateProblems(now: now, haveExpired: true) + found + cluster.keptFileProblems
     found += cluster.recordedTimeProblems
     found += cluster.machineProblems + cluster.handshakeProblems + cluster.processProblems
     found += cluster.settingProblems + cluster.unequalSpaceProblems
     found += cluster.auditProblems + cluster.accessProblems
-    found += cluster.backupProblems + cluster.certificateProblems(now: now) + ownCertificateProblems
+    found +=
+      cluster.backupProblems + cluster.certificateProblems(now: now, haveExpired: false)
+      + ownCertificateProblems
     found += cluster.credentialProblems(now: now, except: certificate?.record.serial)
     found += cluster.clockProblems(now: now) + endpointProblems(cluster) + cluster.notes
     found = cluster.deployed(found)
@@ -64,12 +70,16 @@ package struct Assessment: Sendable {
     }
   }
 
-  /// Why a request has timed out, if a missing quorum or the disk of an endpoint is the reason.
+  /// Why a request has timed out, if a missing quorum or the state of an endpoint is the reason.
   package var quorumExplanation: String? {
     if hasQuorum == false { return verdict }
     for member in endpoints.compactMap(\.view?.observer) {
       guard let failure = member.report?.diskFailure, !failure.isEmpty else { continue }
       return "Member \(member.label) cannot write to its disk: \(Wording.printable(failure))"
+    }
+    if let member = endpoints.compactMap(\.view?.observer).first(where: { $0.readiness == .lagging }
+    ) {
+      return "Member \(member.label) does not keep up with the others, and accepts no requests"
     }
     let isolated = endpoints.first {
       $0.isLeaderless || ($0.view?.hasQuorum == false && $0.view?.standby == nil)
@@ -98,7 +108,7 @@ package struct Assessment: Sendable {
     var clauses = [problems[0].summary]
     var further = problems.count { $0.severity == .warning } - 1
     let failed = cluster.standby == nil ? cluster.voters.filter { !$0.isWorking } : []
-    if failed.count > 1 {
+    if failed.count > 1, problems[0].code != .certificateExpiring {
       let state = failed.allSatisfy { $0.state == .down } ? "down" : "not working"
       clauses = ["\(Wording.list(failed.map(\.label))) are \(state)"]
       further -= failed.count - 1
@@ -151,7 +161,8 @@ package struct Assessment: Sendable {
       case .unreachable: (.endpointUnreachable, "is unreachable")
       case .leaderless: (.endpointLeaderless, "has no leader")
       case .repairing: (.memberRepairing, "does not describe its cluster")
-      case .withheld, .lockedStandby, .view: (.endpointNoReport, "does not describe its cluster")
+      case .withheld, .notReady, .lockedStandby, .view:
+        (.endpointNoReport, "does not describe its cluster")
       }
     return Problem(
       code,
@@ -194,6 +205,8 @@ package struct Assessment: Sendable {
           "If every member reports damage, remove the cause. Then stop each member, run `martletutl set-aside restore` with its --data-dir, and start it."
         ),
       ]
+    case .notReady:
+      return [.init("Ask another member, or wait until this one has caught up. \(relay)")]
     case .withheld, .view:
       return [.init("Check the credentials and the member's log. \(relay)")]
     }

@@ -156,7 +156,9 @@ package struct ClusterSurvey: Sendable {
     if metrics?.isStandby == true {
       return error.code == .userNameEmpty ? .lockedStandby : .withheld(reason)
     }
-    guard metrics?.hasLeader == false else { return .withheld(reason) }
+    guard metrics?.hasLeader == false else {
+      return error.isNotReady ? .notReady : .withheld(reason)
+    }
     let isLogin = connection.client.hasPassword && error.mayBeLackOfQuorum
     // A certificate may identify the client too, and etcd describes its cluster to anybody.
     if isLogin, let client = try? connection.client.dedicated(to: endpoint, logsIn: false) {

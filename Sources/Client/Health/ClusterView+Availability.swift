@@ -4,8 +4,7 @@ import MartletThreads
 
 // Problems of the quorum and of single members.
 extension ClusterView {
-  /// Reports are not taken at the same instant, so small differences mean nothing.
-  private static let lagEntriesMax: UInt64 = 10_000
+  private static let crashLoopStartsMin: UInt64 = 3
 
   /// The missing quorum comes first, then the voters that do not work.
   func availabilityProblems(asked endpoints: [String]) -> [Problem] {
@@ -222,16 +221,8 @@ extension ClusterView {
         [networkStep(member)]
       )
     }
-    guard let report = member.report else { return nil }
-    let newest = members.compactMap(\.report?.appliedIndex).max() ?? 0
-    if newest - report.appliedIndex > Self.lagEntriesMax {
-      let step = Remedy(
-        "It catches up by itself. If it does not, check its disk and network."
-      )
-      let summary = "\(subject) is \(newest - report.appliedIndex) entries behind"
-      return Problem(.memberBehind, .warning, summary, [step])
-    }
-    guard report.leaderID == 0 else { return nil }
+    if let problem = readinessProblem(with: member, subject) { return problem }
+    guard member.report?.leaderID == 0 else { return nil }
     return Problem(
       .memberLeaderless,
       .warning,
@@ -266,10 +257,14 @@ extension ClusterView {
     }
     let urls = Wording.printable(member.peerURLs.joined(separator: ", "))
     let check = "If it is running, check the network from \(name(of: observerID)) to \(urls)."
+    let start: String =
+      member.recentStarts >= Self.crashLoopStartsMin
+      ? "It has restarted \(member.recentStarts) times within ten minutes. Find the cause in its log, or a lack of memory in the kernel's. Start it when that is removed."
+      : "Start it."
     let first: [Remedy] =
       kind == .silent
       ? transferSteps + [.restart("Restart it if it hangs. \(check)")]
-      : [.start("Start it. \(check)")]
+      : [.start("\(start) \(check)")]
     return first + [replacement(of: member, "If its machine or its disk is lost,")]
   }
 

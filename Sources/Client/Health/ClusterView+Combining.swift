@@ -18,6 +18,7 @@ extension ClusterView {
       // An observer of an earlier release does not relay the newer fields.
       if members[index].report == nil || own.report?.divergence != nil
         || (own.report?.memory != nil && members[index].report?.memory == nil)
+        || (own.report?.progress != nil && members[index].report?.progress == nil)
       {
         members[index].report = own.report
       }
@@ -35,17 +36,26 @@ extension ClusterView {
     }
     for view in views where view.clusterID == clusterID && view.isQuorumConfirmed {
       for peer in view.members where peer.state == .down { noteBrokenLink(view.observerID, peer) }
+      for peer in view.members where peer.report?.progress != nil {
+        // The endpoint of a member that is starting does not respond, so only a current observer relays its state.
+        guard let index = members.firstIndex(where: { $0.id == peer.id }),
+          members[index].report?.progress == nil
+        else { continue }
+        members[index].report?.progress = peer.report?.progress
+      }
     }
     // Names such as m2 and m10 are in numerical order.
     members.sort { ($0.label.count, $0.label, $0.id) < ($1.label.count, $1.label, $1.id) }
   }
 
-  /// Marks the members at the endpoints that report a repair instead of a view.
-  mutating func noteRepairs(at endpoints: [EndpointResult]) {
+  /// Marks the members at the endpoints that have given no view.
+  mutating func noteFailures(at endpoints: [EndpointResult]) {
+    let closed = endpoints.filter(\.isClosed).map(\.endpoint)
     let repairing = endpoints.filter(\.isRepairing).map(\.endpoint)
     for index in members.indices {
       let member = members[index]
       members[index].awaitsRepair = repairing.contains { member.isAdvertised(at: $0) }
+      members[index].isEndpointClosed = closed.contains { member.isAdvertised(at: $0) }
     }
   }
 

@@ -101,12 +101,12 @@ extension ClusterView {
   // MARK: Certificates and clocks
 
   /// `now` is in seconds since 1970.
-  func certificateProblems(now: Int64) -> [Problem] {
+  func certificateProblems(now: Int64, haveExpired: Bool) -> [Problem] {
     members.flatMap { member in
       var files: Set<String> = []
       let all = (member.report?.certificates ?? []).filter(\.needsAttention)
       let due = all.sorted { $0.expires < $1.expires }.filter { files.insert($0.file).inserted }
-      return due.map { certificate in
+      return due.filter { ($0.expires <= now) == haveExpired }.map { certificate in
         let uses = all.filter { $0.file == certificate.file }.map { Wording.printable($0.use) }
         let (use, file) = (Wording.list(uses), Wording.printable(certificate.file))
         let step =

@@ -90,6 +90,7 @@ extension MemberHealth {
     if name.isEmpty { name = listed.reservedName }
     if listed.isReadReplica { role = .readReplica }
     (fault, report) = (observed.fault, observed.report)
+    recentStarts = observed.recentStarts
     if observed.runsEtcd {
       (runsEtcd, version, fault) = (true, "etcd", nil)
     } else if !observed.version.isEmpty {

@@ -9,6 +9,8 @@ package struct EndpointResult: Sendable {
     case leaderless(String)
     /// The endpoint accepted the connection, but did not describe its cluster.
     case withheld(String)
+    /// Like `withheld`, because the member is starting or does not keep up.
+    case notReady
     /// Like `withheld`, because the member is repairing damaged files.
     case repairing
     /// Like `withheld`, at a standby that needs credentials.
@@ -28,6 +30,14 @@ package struct EndpointResult: Sendable {
 
   var isRepairing: Bool { if case .repairing = outcome { true } else { false } }
 
+  var isClosed: Bool {
+    switch outcome {
+    case .unreachable(let fault): [.closed, .other].contains(fault.kind)
+    case .notReady: true
+    default: false
+    }
+  }
+
   var isLeaderless: Bool { if case .leaderless = outcome { true } else { false } }
 
   /// Why there is no view.
@@ -35,6 +45,7 @@ package struct EndpointResult: Sendable {
     switch outcome {
     case .view: nil
     case .leaderless(let text), .withheld(let text): Wording.printable(text)
+    case .notReady: "the member is not ready"
     case .repairing: "the member is repairing damaged files"
     case .lockedStandby: "it is a standby, and its primary has enabled authentication"
     case .unreachable(let fault):
@@ -143,6 +154,10 @@ package struct MemberHealth: Sendable {
   package var isDownTimeLowerBound = false
   /// Its client port reports a repair. While a repair is delayed, its peers see it as down.
   var awaitsRepair = false
+  /// One of its client URLs was asked, and refuses connections or calls.
+  var isEndpointClosed = false
+  /// How often the observer has seen it restart within the last ten minutes.
+  var recentStarts: UInt64 = 0
   /// Only while other members run Martlet.
   var runsEtcd = false
   /// With the product's name, as in `etcd 3.5.16`; empty when it is unknown.

@@ -26,6 +26,7 @@ package struct DebugBundle: Sendable {
       }
     }
     if let cluster = assessment.cluster { add("settings.txt", Self.settings(of: cluster)) }
+    if let cluster = assessment.cluster { add("warnings.txt", Self.warnings(of: cluster)) }
     if assessment.cluster?.setting("audit-reads") == "" {
       missing.append("the value of audit-reads: it requires the root role")
     }
@@ -34,7 +35,7 @@ package struct DebugBundle: Sendable {
     let lines: [String] = [
       "Collected at \(Timestamp.now) by martletctl \(Release.martlet)\(BuildCommit.versionSuffix)",
       "Key names: \(hasKeyNames ? "included" : "omitted, with the metrics that have them as labels")",
-      "The guide troubleshooting.md describes the files. The members' logs are not included.",
+      "The guide troubleshooting.md describes the files. Of the members' logs, it has only the messages of recent warnings.",
     ]
     add("README.txt", (lines + missing.map { "Missing: \($0)" }).joined(separator: "\n"))
   }
@@ -53,6 +54,19 @@ package struct DebugBundle: Sendable {
       }
     }
     return lines.map(Wording.printable).joined(separator: "\n")
+  }
+
+  private static func warnings(of cluster: ClusterView) -> String {
+    let lines: [String] = cluster.members.flatMap { member in
+      (member.report?.recentWarnings ?? []).map {
+        let (first, last) = (
+          Timestamp(milliseconds: $0.firstTime), Timestamp(milliseconds: $0.lastTime)
+        )
+        let repeats: String = $0.count > 1 ? " (\($0.count) times since \(first))" : ""
+        return Wording.printable("\(member.label): \(last) \($0.level) \($0.message)\(repeats)")
+      }
+    }
+    return lines.joined(separator: "\n")
   }
 
   /// Reads the endpoints, and then the advertised URLs of the other members. A page names its member, because a gateway may

@@ -50,10 +50,14 @@ package enum ProblemCode: String, CaseIterable, Sendable {
   /// - Risk: If it is a voter, it raises the quorum without contributing to it.
   /// - Remedy: Start it, or remove it.
   case memberNotStarted = "member-not-started"
-  /// A member is more than 10,000 log entries behind.
-  /// - Risk: Its reads are slow or stale.
+  /// A member does not [keep up](monitoring.md#a-member-that-does-not-keep-up) with the others, or is more than 10,000 log entries behind before it serves.
+  /// - Risk: It serves only serializable reads, which are stale. Stopping another member may halt writes.
   /// - Remedy: Wait. If it does not catch up, check its disk and network.
   case memberBehind = "member-behind"
+  /// A voter is starting or stopping, or did not complete a linearizable read within two seconds.
+  /// - Risk: Stopping another member may halt writes.
+  /// - Remedy: Wait with `martletctl status --wait`. If it persists, check the member's log, disk and network.
+  case memberNotReady = "member-not-ready"
   /// A member is connected to a peer, but does not hear from the leader.
   /// - Risk: Writes fail at that member.
   /// - Remedy: Check the network between it and the leader.
@@ -160,6 +164,18 @@ package enum ProblemCode: String, CaseIterable, Sendable {
   /// - Risk: The member acknowledges no writes.
   /// - Remedy: Free space or repair the disk. Replace the member if the disk is lost.
   case diskFailing = "disk-failing"
+  /// A member has spent at least six seconds of the last minute in syncs of 100 ms or more.
+  /// - Risk: Writes are slow at that member, and everywhere if the quorum needs it.
+  /// - Remedy: Remove other load from the disk, or move the log to a faster one with `--wal-dir`.
+  case diskSlow = "disk-slow"
+  /// Several round trips between two members took 200 ms or more within the last minute.
+  /// - Risk: Writes and linearizable reads are slow, and elections become likely.
+  /// - Remedy: Check the network for delay, loss and saturation. For distant members, [raise the timeouts](configuration.md).
+  case networkSlow = "network-slow"
+  /// A member's timers often ran at least 40 ms late within the last minute.
+  /// - Risk: All its requests are slow, and elections become likely.
+  /// - Remedy: Raise its CPU limit, or remove other load from its machine. Check for swapping.
+  case processStarved = "process-starved"
   /// Keys, leases and the history that is not compacted as needed take at least 40 % of a member's memory limit.
   /// - Risk: They cannot be evicted. If they keep growing, [writes are rejected](space.md#memory).
   /// - Remedy: Compact the history, delete keys, or [add memory](troubleshooting.md#memory).

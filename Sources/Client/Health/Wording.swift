@@ -47,6 +47,15 @@ package enum Wording {
     return count(seconds / unit.seconds, unit.name)
   }
 
+  /// `0.4 ms`, `400 ms`, `3.2 s`.
+  static func duration(microseconds: UInt64) -> String {
+    switch microseconds {
+    case ..<10_000: "\(microseconds / 1000).\(microseconds / 100 % 10) ms"
+    case ..<1_000_000: "\(microseconds / 1000) ms"
+    default: "\(microseconds / 1_000_000).\(microseconds / 100_000 % 10) s"
+    }
+  }
+
   /// `expires in 12 days`, `expired 3 hours ago`. Both times are in seconds since 1970.
   static func expiry(_ time: Int64, now: Int64) -> String {
     let distance = duration(seconds: UInt64(clamping: (Int128(time) - Int128(now)).magnitude))

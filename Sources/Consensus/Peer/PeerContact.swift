@@ -15,7 +15,12 @@ package struct PeerContact: Sendable {
   /// 0.2.0, which do not send it.
   package private(set) var release: String?
   /// The `PeerConfiguration.instance` of the last process that was connected; 0 if it is unknown.
-  package internal(set) var instance: UInt64 = 0
+  package private(set) var instance: UInt64 = 0
+  /// When the last few new processes were first connected.
+  private var starts: [UInt64] = []
+
+  private static let startsMax: Int = 20
+  private static let startsPeriodNanoseconds: UInt64 = 600_000_000_000
 
   /// Separates the etcd version in a greeting from Martlet's, which is build metadata in terms of semantic versioning.
   private static let releaseMarker = "+martlet."
@@ -24,6 +29,23 @@ package struct PeerContact: Sendable {
   /// This member's `PeerGreeting.serverVersion`.
   static func greetingVersion(_ serverVersion: String) -> String {
     serverVersion + releaseMarker + Release.martlet
+  }
+
+  init(disconnectedSince: UInt64) {
+    self.disconnectedSince = disconnectedSince
+  }
+
+  /// How often the peer has come back as a new process within the last ten minutes.
+  package var recentStarts: Int {
+    starts.count { $0 + Self.startsPeriodNanoseconds > PeerTransport.now }
+  }
+
+  mutating func noteConnection(to new: UInt64) {
+    if instance != 0, new != instance {
+      starts = starts.suffix(Self.startsMax - 1) + [PeerTransport.now]
+    }
+    instance = new
+    handshakeFailure = nil
   }
 
   mutating func noteGreeting(version: String) {

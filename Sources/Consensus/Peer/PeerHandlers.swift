@@ -43,6 +43,10 @@ package struct PeerHandlers: Sendable {
   /// A peer says that another data directory has taken this member's place.
   package var selfIsReplaced: @Sendable () -> Void = {}
 
+  /// A peer has said how far it has applied the log: in a heartbeat or its response, or else in the response to a probe. It is
+  /// called even if the replica takes no more messages.
+  package var applied: @Sendable (MemberID, LogIndex, _ isProbe: Bool) -> Void = { _, _, _ in }
+
   /// A peer's clock differs by more than a second from this member's. Repeated while it lasts.
   package var clockDrifts: @Sendable (MemberID, ClockDrift) -> Void = { _, _ in }
 

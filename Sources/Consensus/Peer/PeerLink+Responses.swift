@@ -87,7 +87,7 @@ extension PeerLink {
 
   private func noteActive(_ greeting: Martletpb.PeerGreeting) {
     peer.traffic.opened()
-    peer.traffic.contact.withLock { ($0.instance, $0.handshakeFailure) = (greeting.instance, nil) }
+    peer.traffic.contact.withLock { $0.noteConnection(to: greeting.instance) }
     peer.traffic.copies.withLock { $0.streamOpened(to: greeting.instance) }
     peer.handlers.offered(peer.id, FeatureLevel(greeting.offeredLevel))
     peer.handlers.priority(peer.id, Int(clamping: greeting.leaderPriority))

@@ -127,6 +127,9 @@ final class PeerNode: Sendable {
     )
     inspect(state)
     peer.traffic.roundTrips.withLock { $0.note(nanoseconds: roundTrip) }
+    peer.traffic.recentRoundTrips.withLock {
+      $0.note(nanoseconds: roundTrip, now: PeerTransport.now)
+    }
     return shared.withLock { shared in
       guard let drift, drift.isHigh else {
         shared.probesToSkip = 0

@@ -266,6 +266,11 @@ package final class PeerTransport: Sendable {
   /// The counters of one peer; nil for a member that is not one.
   func traffic(with id: MemberID) -> PeerTraffic? { state.withLock { $0.traffic[id] } }
 
+  /// The round trips of the last minute's probes; nil for a member that is not a peer.
+  package func recentRoundTrips(to id: MemberID) -> RecentDurations.Summary? {
+    traffic(with: id)?.recentRoundTrips.withLock { $0.summary(now: Self.now) }
+  }
+
   /// How often the round-trip time to each peer is measured, and its clock compared.
   private static let probeInterval = Duration.seconds(3)
   static let probeTimeout = TimeAmount.seconds(3)
@@ -276,7 +281,10 @@ package final class PeerTransport: Sendable {
     await withTaskGroup(of: Void.self) { group in
       for node in nodes where node.connectedSince != nil {
         group.addTask { [handlers] in
-          let drift = await node.probe(timeout: Self.probeTimeout) { self.learnPeers(from: $0) }
+          let drift = await node.probe(timeout: Self.probeTimeout) { state in
+            self.learnPeers(from: state)
+            handlers.applied(node.peer.id, LogIndex(state.appliedIndex), true)
+          }
           if let drift { handlers.clockDrifts(node.peer.id, drift) }
         }
       }
@@ -313,7 +321,10 @@ package final class PeerTransport: Sendable {
   func received(_ messages: [RaftMessage], from id: MemberID) {
     guard !messages.isEmpty else { return }
     var bytes = 0
-    for message in messages { bytes += OutboundQueue.weight(of: message) }
+    for message in messages {
+      bytes += OutboundQueue.weight(of: message)
+      if let index = message.senderApplied { handlers.applied(id, index, false) }
+    }
     let waiting = receivedBytes.add(bytes, ordering: .relaxed).oldValue
     guard waiting == 0 || waiting + bytes <= configuration.receivedBytesMax else {
       receivedBytes.subtract(bytes, ordering: .relaxed)

@@ -26,9 +26,10 @@ package struct RaftMessage: Sendable {
     /// a term than the receiver has applied.
     case snapshot = 7
     /// A leader's heartbeat with the `commit` that is safe for the receiver, and its `logTerm` if that is
-    /// known; `context` is the number of the newest read round.
+    /// known; `context` is the number of the newest read round. `index` is the sender's applied index, which releases up to
+    /// 0.6.0 neither set nor read.
     case heartbeat = 8
-    /// The response to `heartbeat`, with the `context` repeated. `reject` means that the sender declines
+    /// The response to `heartbeat`, with the `context` repeated, and `index` as there. `reject` means that the sender declines
     /// leadership; releases up to 0.2.0 ignore that.
     case heartbeatResp = 9
     /// The leader tells the receiver to campaign at once. `context` may be `contextChosen`.

@@ -44,6 +44,7 @@ extension RaftNode {
     log.commit(through: message.commit)
     var answer = RaftMessage(.heartbeatResp, from: id, to: message.from, term: term)
     answer.context = message.context
+    answer.index = log.applied
     answer.reject = declinesLeadership
     messages.append(answer)
   }

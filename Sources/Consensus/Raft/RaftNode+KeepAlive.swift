@@ -10,6 +10,7 @@ extension RaftNode {
     if role == .leader { return peers.progress.filter { $0.id != id }.map { heartbeat(for: $0) } }
     guard role == .follower, leader != .none, !isSilent else { return [] }
     var response = RaftMessage(.heartbeatResp, from: id, to: leader, term: term)
+    response.index = log.applied
     response.reject = declinesLeadership
     return [response]
   }

@@ -169,6 +169,7 @@ extension RaftNode {
     message.commit = min(peer.match, log.settled)
     message.logTerm = log.term(at: message.commit) ?? .zero
     message.context = lastReadRound
+    message.index = log.applied
     return message
   }
 

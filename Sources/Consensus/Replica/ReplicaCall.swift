@@ -55,10 +55,6 @@ extension ReplicaCall {
     Self { $0.confirmOwnRemoval() }
   }
 
-  package static func diskFailure() -> Self where Response == String? {
-    Self { $0.diskFailure }
-  }
-
   /// The sizes that only the replica's thread may read.
   package static func memory() -> Self where Response == Martletpb.MemoryReport {
     Self {

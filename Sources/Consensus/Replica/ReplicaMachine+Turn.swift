@@ -238,6 +238,7 @@ extension ReplicaMachine {
     status.committed = raft.commit
     status.applied = applied.index
     status.clock = tables.clock
+    status.logState = logState
     status.standing = isAlone || !raft.isLearner ? .voter : isReadReplica ? .readReplica : .learner
     if status.divergence == nil {
       let isAccused: Bool = !tables.alarms.alarms.isEmpty && !isAlone && isCorrupt

@@ -29,6 +29,8 @@ package final class ReplicaMachine {
   package var now: UInt64 = 0
   /// The owner's wall clock, set like `now`. It may jump. A leader stamps its entries with it.
   package var wallClock = Timestamp.unknown
+  /// The verdict of the owner's `ProgressMonitor`. A member that lags does not lead.
+  package var isLagging: Bool = false
   /// Ticks since the start.
   private(set) var tickCount: UInt64 = 0
 

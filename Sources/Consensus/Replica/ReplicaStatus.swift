@@ -22,6 +22,23 @@ package struct ReplicaStatus: Sendable, Equatable {
     case stopped
   }
 
+  /// Whether the log can be written.
+  package enum LogState: Sendable {
+    case working, hung, failing, full
+
+    /// Whether the last write has returned an error.
+    package var hasFailed: Bool { self == .failing || self == .full }
+
+    /// For operators; nil when the log can be written.
+    package var failure: String? {
+      switch self {
+      case .working: nil
+      case .hung, .failing: "a write to the log hangs or fails"
+      case .full: "no space left on device"
+      }
+    }
+  }
+
   package var leader = MemberID.none
   package var role = Role.follower
   package var term = Term.zero
@@ -44,6 +61,7 @@ package struct ReplicaStatus: Sendable, Equatable {
 
   package var standing = Standing.voter
   package var condition = Condition.serving
+  package var logState = LogState.working
 
   package init() {}
 

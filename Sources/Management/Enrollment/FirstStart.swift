@@ -106,7 +106,10 @@ package struct FirstStart: Sendable {
       )
     }
     let cost: Int = configuration.source.bcryptCost
-    guard let hash = await Blocking.run({ password.hash(cost: cost) }) else {
+    let made: [UInt8]? = try await BlockingWork.run(name: "martlet-hash") {
+      password.hash(cost: cost)
+    }
+    guard let hash = made else {
       throw SetupError("cannot hash the root password with --bcrypt-cost \(cost).")
     }
     let enable: () async -> String? = {
@@ -117,7 +120,11 @@ package struct FirstStart: Sendable {
     }
     try await repeatUntilComplete(enable, checkFailure)
     let stored: [UInt8] = member.status.auth.current.user(AuthState.root)?.passwordHash ?? []
-    guard stored != hash, await !Blocking.run({ password.matches(stored) }) else { return }
+    if stored == hash { return }
+    let matches: Bool = try await BlockingWork.run(name: "martlet-hash") {
+      password.matches(stored)
+    }
+    if matches { return }
     member.logger.warning(
       "the user root already exists, and does not have the configured password",
       metadata: ["setting": "\(password)", "fix": "martletctl user passwd root"]

@@ -3,6 +3,7 @@ import MartletBase
 import MartletConfiguration
 import MartletFiles
 import MartletFlags
+import MartletMember
 import MartletPodRules
 package import MartletTelemetry
 import MartletThreads
@@ -25,9 +26,11 @@ package actor PodRunner {
   private var servingVolume: PodVolume?
   /// The last token for each pod. Saving the record may take several attempts.
   private var tokens: [Int: (member: MemberID, text: String)] = [:]
-  private var readFailures: FailureLog
-  private var stepFailures: FailureLog
-  private var fenceFailures: FailureLog
+  private let tasks: FailingTasks
+
+  private static let readTask: String = "reading the StatefulSet and its state"
+  private static let stepTask: String = "taking the pod's next step"
+  private static let fenceTask: String = "updating the file FENCED on the volume"
 
   /// The time between two readings of the API by a pod that does not serve, by a leader, and by a follower.
   private static let waitingInterval: Duration = .seconds(1)
@@ -48,17 +51,21 @@ package actor PodRunner {
     files = command.files
     generations = PeerGenerations(identity: identity, port: command.ports.probe)
     member = PodMember(logger: logger, levelControl: levelControl)
-    publisher = StatusPublisher(pod: identity.name, api: api, logger: logger)
-    keeper = ClientSecretKeeper(command: command, api: api, member: member, logger: logger)
+    tasks = FailingTasks(logger, firstLevel: .warning)
+    publisher = StatusPublisher(pod: identity.name, api: api, tasks: tasks, logger: logger)
+    keeper = ClientSecretKeeper(
+      command: command,
+      api: api,
+      member: member,
+      tasks: tasks,
+      logger: logger
+    )
     machine = PodMachine(
       setName: identity.setName,
       ordinal: identity.ordinal,
       quorumTimeout: command.quorumTimeout,
       random: SeededGenerator(seed: .random(in: 0 ... .max))
     )
-    readFailures = FailureLog("cannot read the StatefulSet and its state", logger)
-    stepFailures = FailureLog("a step of the pod has failed, and is retried", logger)
-    fenceFailures = FailureLog("failed to update the file FENCED on the volume; retrying", logger)
     try files.checkPlace()
     let probes = ProbeServer(generations: generations) { [member, publisher, keeper] in
       if await member.isReady(), !keeper.delaysReadiness { return nil }
@@ -81,21 +88,21 @@ package actor PodRunner {
     jobs.start([
       publisher.run,
       keeper.run,
-      PodCredentials(command: command, member: member, keeper: keeper, logger: logger).run,
+      PodCredentials(command: command, member: member, keeper: keeper, tasks: tasks).run,
     ])
     defer { jobs.cancel() }
     while true {
       let before: WakeConditions = wakeConditions
       do {
         let action: PodAction = try await step()
-        stepFailures.clear()
+        tasks.note(Self.stepTask, nil)
         if action == .exit { break }
         if action != .wait { continue }
       } catch let refusal as KubernetesAPI.Refusal where refusal.isConflict {
         _ = await Task.pause(for: Self.tick * Double.random(in: 0...1))
         continue
       } catch {
-        stepFailures.note(error)
+        tasks.note(Self.stepTask, "\(error)")
         let isTemporary: Bool = KubernetesAPI.isTemporary(error)
         if !member.hasClients,
           machine.termination.givesUp(isFailureTemporary: isTemporary, now: .now - began)
@@ -121,7 +128,7 @@ package actor PodRunner {
 
   private func pause(while before: WakeConditions) async {
     let isSettled: Bool =
-      before.member.isServing && !before.isTerminating && stepFailures.cause == nil
+      before.member.isServing && !before.isTerminating && tasks.cause(of: Self.stepTask) == nil
     // A leader must delete an outage before the other pods believe in it.
     let interval: Duration =
       isSettled && !before.isLeader
@@ -156,11 +163,11 @@ package actor PodRunner {
     let now: Duration = .now - began
     let action: PodAction = machine.step(seen, now: now)
     if action == .wait || state.isServing {
-      let cause: String? = state.isRunning ? nil : readFailures.cause
+      let cause: String? = state.isRunning ? nil : tasks.cause(of: Self.readTask)
       var status: PodStatus =
         cause.map { PodStatus(.failed, "The pod cannot read its StatefulSet and state: \($0)") }
         ?? machine.status(seen, now: now)
-      if let failure = fenceFailures.cause {
+      if let failure = tasks.cause(of: Self.fenceTask) {
         status.message += " The pod cannot write to its volume: \(failure)."
       }
       publisher.publish(status)
@@ -170,11 +177,11 @@ package actor PodRunner {
       do {
         try await onDisk { try $0.setFenced(isFenced) }
       } catch {
-        fenceFailures.note(error)
+        tasks.note(Self.fenceTask, "\(error)")
       }
       servingVolume = nil
     } else {
-      fenceFailures.clear()
+      tasks.note(Self.fenceTask, nil)
     }
     try await perform(action, on: seen.volume, set, leader)
     return action
@@ -183,10 +190,10 @@ package actor PodRunner {
   private func readSet() async -> (ObservedSet?, isFailureTemporary: Bool) {
     do {
       let set = try await ObservedSet(reading: command, from: api)
-      readFailures.clear()
+      tasks.note(Self.readTask, nil)
       return (set, true)
     } catch {
-      readFailures.note(error)
+      tasks.note(Self.readTask, "\(error)")
       return (nil, KubernetesAPI.isTemporary(error))
     }
   }
@@ -209,7 +216,7 @@ package actor PodRunner {
   private func onDisk<Value: Sendable>(
     _ body: @escaping @Sendable (VolumeFiles) throws -> Value
   ) async throws -> Value {
-    try await Blocking.run { [files] in Result { try body(files) } }.get()
+    try await BlockingWork.run(name: "martlet-volume") { [files] in try body(files) }
   }
 
   private func perform(

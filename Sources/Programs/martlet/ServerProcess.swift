@@ -155,7 +155,9 @@ enum ServerProcess {
     case nil:
       break
     }
-    await member.stop()
+    guard await member.stopInTime() else {
+      return failure ?? Failure(reason: "the member has not stopped in time", isRemoval: false)
+    }
     return failure
   }
 

@@ -46,7 +46,7 @@ enum SignalHandler {
   ) throws -> Value {
     try check()
     let end = Mailbox<Bool>()
-    let watcher = WorkerThread(name: "martlet-signals") {
+    let watcher = try WorkerThread(name: "martlet-signals") {
       while !end.hasClosed {
         guard received.load(ordering: .relaxed) == 0 else { return store.cancel() }
         end.waitForElements(until: .now.advanced(byNanoseconds: pollNanoseconds))

@@ -107,7 +107,7 @@ extension ProxyConfiguration {
     var server = RPCServerConfiguration()
     server.messageBytesMax = sendBytesMax + Self.overheadBytes
     server.concurrentStreamsMax = concurrentStreamsMax
-    server.memoryGuard = ProxyMemory.makeGuard()
+    server.memoryGuard = ProxyMemory.memoryGuard
     server.keepaliveMinTime = keepaliveMinTime
     server.keepaliveInterval = keepaliveInterval
     server.keepaliveTimeout = keepaliveTimeout

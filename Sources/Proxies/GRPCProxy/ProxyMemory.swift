@@ -21,22 +21,17 @@ enum ProxyMemory {
   private static let depthMax: Int = 8
 
   /// Closes the connections that hold the most when memory is short.
-  static func makeGuard() -> MemoryGuard? {
-    MemoryBudget.process.limitBytes.map { limitBytes in
-      MemoryGuard(
-        MemoryPolicy(limitBytes: limitBytes, loopCount: 1, reserveBytesMin: 2 * reserveBytes),
-        usedBytes: { Heap.anonymousBytes },
-        release: { Heap.shrink() }
-      )
-    }
+  static let memoryGuard: MemoryGuard? = MemoryBudget.process.limitBytes.map { limitBytes in
+    MemoryGuard(
+      MemoryPolicy(limitBytes: limitBytes, loopCount: 1, reserveBytesMin: 2 * reserveBytes),
+      usedBytes: { Heap.anonymousBytes },
+      release: { Heap.shrink() }
+    )
   }
 
   /// Whether the process can allocate this much more.
   static func hasRoom(for bytes: Int) -> Bool {
-    let usedBytesMax: Int = limitBytes - reserveBytes - bytes
-    if Heap.anonymousBytes <= usedBytesMax { return true }
-    Heap.shrink()
-    return Heap.anonymousBytes <= usedBytesMax
+    memoryGuard?.usesAtMost(limitBytes - reserveBytes - bytes) ?? true
   }
 
   /// Whether decoded events of this encoded size can be sent as one response. That copies their list, and encodes them.

@@ -1,5 +1,6 @@
 public import Logging
 import MartletAuth
+import MartletBase
 import MartletConfiguration
 package import MartletEnrollment
 import MartletEvents
@@ -45,6 +46,8 @@ public final class EmbeddedMember: Sendable {
 
   /// Seconds for which `stop` waits for calls in progress.
   public static let drainSeconds: Int64 = 5
+  /// Below the 30 seconds after which Kubernetes kills a container.
+  private static let stopTimeout: Duration = .seconds(25)
   /// Seconds for which `start` waits for a single-member cluster to be ready. A member of a larger
   /// cluster waits for the others without limit.
   static let readySecondsMax = 60
@@ -118,11 +121,30 @@ public final class EmbeddedMember: Sendable {
   /// Refuses new calls, waits up to `drainSeconds` for those in progress, writes what is in memory
   /// to disk, and closes the files. Calling it again does nothing.
   ///
+  /// If a disk hangs, it returns after 25 seconds, and the files stay open until the disk responds. No acknowledged write is lost.
   /// The threads of its event loops stay idle, and the next member in this process reuses them.
   public func stop() async {
-    guard !isStopped.exchange(true, ordering: .relaxed) else { return }
+    _ = await stopInTime()
+  }
+
+  /// Like `stop`. Returns false if the deadline has passed.
+  package func stopInTime() async -> Bool {
+    guard !isStopped.exchange(true, ordering: .relaxed) else { return true }
     logger.log(.closing, farewell)
-    await supervisor.stop()
-    logger.log(.closed, farewell)
+    let stopped = OneShot<Bool>()
+    Task { [supervisor] in
+      await supervisor.stop()
+      stopped.give(true)
+    }
+    // A task of its own, so that a cancelled caller waits too.
+    let isInTime: Bool = await Task {
+      await withTimeout(Self.stopTimeout) { await stopped.wait(ifCancelled: false) }
+    }.value
+    if isInTime {
+      logger.log(.closed, farewell)
+    } else {
+      logger.error("the member has not stopped in time; its disk may hang", metadata: farewell)
+    }
+    return isInTime
   }
 }

@@ -131,9 +131,9 @@ extension MemberRuntime {
       }
       let bound = try await listen(listeners, configuration)
       local.status.integrity.endRepair()
-      local.servesReportsOnly = false
+      local.didStart()
       isReady.give(true)
-      health.setAll(.serving)
+      health.follow(local.readiness)
       return (server, bound)
     } catch {
       await server.drain(timeout: .zero)
@@ -149,6 +149,7 @@ extension MemberRuntime {
     OperatorEndpoints(
       member: local,
       standby: context.standby,
+      read: LivenessRead(context),
       space: context.space,
       metrics: MetricsPage(
         recorded: context.metrics,
@@ -162,7 +163,7 @@ extension MemberRuntime {
         ),
         v2Counters: { [weak self] in self?.clientPort.withLock { $0 }?.v2Counters ?? V2Counters() }
       ),
-      logLevel: levelControl.map { LogLevelEndpoint(control: $0, logger: context.logger) }
+      logLevel: levelControl.map { LogLevelEndpoint(control: $0, member: context) }
     )
   }
 
@@ -207,12 +208,12 @@ extension MemberRuntime {
     _ listeners: ClientListeners,
     _ configuration: ResolvedConfiguration
   ) async throws -> ClientListeners.Bound {
+    health.follow(local.readiness)
     let metricsAddresses = try await listeners.bindMetrics()
     var early: ClientListeners.Bound?
     revocations?.update()
     local.servesReportsOnly = local.status.integrity.divergence != nil
     if local.status.integrity.isRepairing || local.servesReportsOnly {
-      health.setAll(.notServing)
       early = try await listeners.bind()
     }
     let peerAddresses = try await member.listenForPeers(configuration)
@@ -222,7 +223,6 @@ extension MemberRuntime {
     try await waitUntilReady(seconds: EmbeddedMember.readySecondsMax) {
       guard early == nil else { return }
       local.servesReportsOnly = true
-      health.setAll(.notServing)
       context.logger.warning("there is no leader: the client port serves only martletctl status")
       early = try await listeners.bind()
     }

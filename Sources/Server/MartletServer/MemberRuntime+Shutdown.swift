@@ -25,10 +25,10 @@ extension MemberRuntime {
   /// Stops a member that serves: hands its duties to the others, lets the calls in flight finish, and closes it.
   func shutDown(_ server: RPCServer) async {
     local.willStop()
-    health.setAll(.notServing)
+    health.follow(local.readiness)
     jobs.cancel()
     if local.status.integrity.damage != nil { return await stopForRepair(server) }
-    if let archiver { await Blocking.run(archiver.prepareHandover) }
+    if let archiver { try? await BlockingWork.run(name: "martlet-stop", archiver.prepareHandover) }
     await checkpointLeases()
     await local.handOverLeadership()
     // Waiting calls for locks and elections remove their keys, for which they need the services.
@@ -36,7 +36,7 @@ extension MemberRuntime {
     // Watch streams do not end by themselves.
     loops.endWatches()
     await server.drain(timeout: .seconds(EmbeddedMember.drainSeconds))
-    if let archiver { await Blocking.run(archiver.finish) }
+    if let archiver { try? await BlockingWork.run(name: "martlet-stop", archiver.finish) }
     await flush()
     await close()
   }
@@ -59,9 +59,12 @@ extension MemberRuntime {
     await member.stopPeers()
     await jobs.stop()
     requestHandler.install(nil)
-    context.passwords.stop()
-    context.readers.stop()
-    member.stop()
+    // On a hung disk this blocks, and the deadline of the stop needs the threads of Swift's tasks.
+    await BlockingWork.runToEnd(name: "martlet-stop") { [self] in
+      context.passwords.stop()
+      context.readers.stop()
+      member.stop()
+    }
     loops.removeAll()
     await context.audit?.stop()
   }

@@ -93,26 +93,39 @@ final class MemberRuntime: Sendable {
       peerDialing: peerTLS?.client,
       renewer: renewer
     )
-    member = RunningMember(
-      opened,
-      configuration,
-      results: loops,
-      peerRequests: requestHandler.requests,
-      peerHTTP: requestHandler,
-      peerTLS: peerTLS,
-      logger: logger
-    )
-    revocations = tls.map { [member] in RevocationFollower(member.local, tls: $0) }
-    let standby = plan.map { [member] in Standby($0, member, opened) }
-    context = MemberContext(
-      member,
-      opened,
-      configuration,
-      tokens: tokens,
-      renewer: renewer,
-      standby: standby,
-      audit: audit
-    )
+    let member: RunningMember
+    do {
+      member = try RunningMember(
+        opened,
+        configuration,
+        results: loops,
+        peerRequests: requestHandler.requests,
+        peerHTTP: requestHandler,
+        peerTLS: peerTLS,
+        logger: logger
+      )
+    } catch {
+      opened.base.close()
+      throw error
+    }
+    self.member = member
+    revocations = tls.map { RevocationFollower(member.local, tls: $0) }
+    do {
+      context = try MemberContext(
+        member,
+        opened,
+        configuration,
+        tokens: tokens,
+        renewer: renewer,
+        standby: plan.map { Standby($0, member, opened) },
+        audit: audit
+      )
+    } catch {
+      member.local.replica.stop()
+      opened.base.close()
+      Task { await member.stopPeers() }
+      throw error
+    }
     audit?.start(metrics: member.metrics)
     settings = SettingFollower(
       configuration,

@@ -87,6 +87,7 @@ extension RequestError {
     case .invalidLimit: RPCStatus(.invalidArgument, "etcdserver: invalid limit")
     case .tooManyLimits: RPCStatus(.failedPrecondition, "etcdserver: too many limits in cluster")
     case .invalidSetting: RPCStatus(.invalidArgument, .invalidSetting)
+    case .lagging: .notExecuted
     }
   }
 }

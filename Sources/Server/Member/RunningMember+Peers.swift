@@ -53,6 +53,11 @@ extension RunningMember {
         ]
       )
     }
+    handlers.applied = { peer, index, isProbe in
+      // Probes stand in for missing heartbeats, and for those of an earlier release. Other peers may have another history.
+      if isProbe, ![.none, peer].contains(status.current.leader) { return }
+      status.progress.note(applied: index, by: peer)
+    }
     handlers.selfIsCopy = { fatal.fail(place.noteRival(hasReplacedThis: false)) }
     handlers.selfIsReplaced = { fatal.fail(place.noteRival(hasReplacedThis: true)) }
     handlers.offered = { mailbox.post(.offered($0, $1)) }

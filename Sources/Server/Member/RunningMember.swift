@@ -42,7 +42,10 @@ package final class RunningMember: Sendable {
     peerHTTP: any HTTPHandler,
     peerTLS: PeerTLS?,
     logger: Logger
-  ) {
+  ) throws {
+    // After a failure, the threads that have started must end before the caller closes the files.
+    var stops: [() -> Void] = []
+    defer { for stop in stops.reversed() { stop() } }
     let (store, storage, log) = (opened.store, opened.storage, opened.log)
     let fatal = FailureLatch()
     let integrity = IntegrityStatus(
@@ -53,7 +56,8 @@ package final class RunningMember: Sendable {
     let status = PublishedStatus(
       opened.machine.tables,
       integrity: integrity,
-      standbyMembers: opened.standbyMembers
+      standbyMembers: opened.standbyMembers,
+      electionTimeout: configuration.source.electionTimeout
     )
     opened.machine.tablesChanged = { status.publish($0) }
     store.damage.observe { error in
@@ -82,9 +86,10 @@ package final class RunningMember: Sendable {
     let reservedBytes = DiskSpace.storeReserveBytes(at: opened.directory.databasePath)
     let inbox = ReplicaInbox()
     founderCheck = FounderCheck(isPending: opened.isNewFounder)
-    let snapshots = SnapshotExchange(opened, inbox.mailbox, metrics, logger: logger) {
+    let snapshots = try SnapshotExchange(opened, inbox.mailbox, metrics, logger: logger) {
       bookkeeper.freeSpace(hasLeader: true)
     }
+    stops.append(snapshots.stopReceiving)
     place = PlaceKeeper(opened, logger: logger)
     var peerConfiguration = PeerConfiguration(
       clusterID: opened.peerClusterID,
@@ -112,6 +117,21 @@ package final class RunningMember: Sendable {
       logger: logger
     )
     let gate = PeerGate(peers, isOpen: opened.plan.repair == nil)
+    let logWriter = try LogWriter(log: log, in: opened.directory, metrics: metrics) {
+      inbox.process(.log($0))
+    }
+    stops.append(logWriter.stop)
+    let flusher = try FlushWorker(
+      store: store,
+      storage: storage.base,
+      quota: quota,
+      reservedBytes: reservedBytes,
+      activities: opened.base.activities,
+      metrics: metrics,
+      logger: logger,
+      report: { inbox.mailbox.post(.flusher($0)) }
+    )
+    stops.append(flusher.stop)
     let replica = ReplicaLoop(
       inbox.mailbox,
       machine: opened.machine,
@@ -141,20 +161,11 @@ package final class RunningMember: Sendable {
         },
         fatal: fatal
       ),
-      logWriter: LogWriter(log: log, in: opened.directory, metrics: metrics) {
-        inbox.process(.log($0))
-      },
-      flusher: FlushWorker(
-        store: store,
-        storage: storage.base,
-        quota: quota,
-        reservedBytes: reservedBytes,
-        activities: opened.base.activities,
-        metrics: metrics,
-        logger: logger,
-        report: { inbox.mailbox.post(.flusher($0)) }
-      )
+      logWriter: logWriter,
+      flusher: flusher
     )
+    let replicaThread = try ReplicaThread(inbox, replica)
+    stops = []
     (self.fatal, self.metrics, self.quota, self.snapshots) = (fatal, metrics, quota, snapshots)
     (directory, base) = (opened.directory, opened.base)
     defragmenter = Defragmenter(
@@ -166,7 +177,7 @@ package final class RunningMember: Sendable {
     local = LocalMember(
       opened.identity,
       status: status,
-      replica: ReplicaThread(inbox, replica),
+      replica: replicaThread,
       peers: peers,
       electionTimeout: configuration.source.electionTimeout,
       logger: logger

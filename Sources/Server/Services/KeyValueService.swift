@@ -7,6 +7,8 @@ import MartletProto
 import MartletRPC
 import MartletRPCServer
 import MartletReplica
+import MartletTelemetry
+import NIOCore
 
 /// The KV service of one event loop.
 ///
@@ -25,6 +27,10 @@ final class KeyValueService: KVService {
 
   func callCancelled(_ call: ServerCall) {
     loop.responder.callCancelled(call.id)
+    // A client cancels the call itself, about when its deadline passes here.
+    if let deadline = call.deadline, deadline < .now() + .milliseconds(50) {
+      loop.shared.metrics.recent.noteTimeout()
+    }
   }
 
   // MARK: Writes

@@ -65,7 +65,7 @@ package final class MemberContext: Sendable {
     renewer: CertificateRenewer? = nil,
     standby: Standby? = nil,
     audit: AuditLog? = nil
-  ) {
+  ) throws {
     auditLog = Mutex(audit)
     self.standby = standby
     promotionTime = Standby.promotionTime(in: opened.directory.path)
@@ -78,10 +78,11 @@ package final class MemberContext: Sendable {
     leaderLeases = LeaderLeases(local, leases)
     settings = ServiceSettings(configuration, databaseDirectory: opened.directory.databasePath)
     self.tokens = tokens
-    passwords = PasswordHasher(
+    let passwords = try PasswordHasher(
       cost: configuration.source.bcryptCost,
       threadCount: max(1, ProcessorLimit.count / Self.coresPerHashingThread)
     )
+    self.passwords = passwords
     proposalLimiter = member.proposalLimiter
     quota = member.quota
     space = SpaceMonitor(
@@ -92,11 +93,16 @@ package final class MemberContext: Sendable {
       dataDirectory: settings.dataDirectory
     )
     responses = ResponseBudget(bytesMax: settings.limits.responseBytesMax)
-    readers = ReaderPool(
-      store: store,
-      threadCount: Self.readerThreads,
-      waitingMax: settings.limits.readerJobsMax
-    )
+    do {
+      readers = try ReaderPool(
+        store: store,
+        threadCount: Self.readerThreads,
+        waitingMax: settings.limits.readerJobsMax
+      )
+    } catch {
+      passwords.stop()
+      throw error
+    }
     hasher = StoreHasher(store: opened.store, readers: readers, metrics: member.metrics)
     metrics = member.metrics
     scrubber = member.scrubber

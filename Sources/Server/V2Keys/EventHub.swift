@@ -141,13 +141,10 @@ final class EventHub: Sendable {
           }
         }
       } catch {
-        // The member is stopping or overloaded. In the latter case, the watch resumes at the same
-        // revision.
+        // Unless the member is stopping, the watch resumes at the same revision.
       }
-      if calls.host.isStopping {
-        hub()?.endWatchersForGap(at: next - 1)
-        return
-      }
+      if calls.host.isStopping || calls.host.isLagging { hub()?.endWatchersForGap(at: next - 1) }
+      if calls.host.isStopping { return }
       try? await Task.sleep(for: retryTime)
     }
   }

@@ -10,6 +10,8 @@ package protocol V2Host: Sendable {
   var isStopping: Bool { get }
   /// Whether the member is damaged or being repaired, and serves no data.
   var isUnderRepair: Bool { get }
+  /// Whether the member sends its clients to others, because it does not keep up.
+  var isLagging: Bool { get }
   /// This member's applied index and term.
   var raftPosition: (index: UInt64, term: UInt64) { get }
   /// In ascending order of ID.

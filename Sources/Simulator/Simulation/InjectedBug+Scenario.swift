@@ -30,6 +30,7 @@ extension InjectedBug {
     case .promotedUnflushed: .restoredState
     case .backupNotReported: .status
     case .rotationHurried: .credentials
+    case .lagUnnoticed: .silentWatch
     }
   }
 

@@ -107,6 +107,11 @@ extension Simulation {
     try member.input { [unowned self] member in
       guard let call = calls[number] else { return }
       guard member.isServing else { return try finish(number, .refused) }
+      if member.progress.isLagging {
+        guard case .range(_, isSerializable: true) = call.request else {
+          return try finish(number, .refused)
+        }
+      }
       switch call.request {
       case .proposal(let operation, let request, _):
         member.propose(operation, request, call: number)

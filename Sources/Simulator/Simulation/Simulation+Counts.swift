@@ -62,6 +62,9 @@ extension Simulation {
     case longEntries
     case slowClusters
     case stalledLogs
+    /// Members that have begun to send their clients elsewhere, and that have taken them again.
+    case laggingMembers
+    case recoveredMembers
     case failedFlushes
     /// Starts that found some of the pieces of a flush.
     case interruptedFlushes

@@ -240,6 +240,7 @@ extension Simulation {
     provenNodes.removeAll()
     for node in nodes + (backup?.standby.map { [$0] } ?? []) {
       node.files.limit(bytes: nil)
+      node.isDiskHung = false
       node.crashesAfterVote = false
       node.syncMicrosecondsMax = SimulatedNode.syncMicrosecondsUsual
       node.member?.storage.setCommitFault(nil)

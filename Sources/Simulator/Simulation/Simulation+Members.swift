@@ -220,6 +220,7 @@ extension Simulation {
     try member.input { [self] member in
       if node.damage.contains(.olderCopy) { return member.receiveWithOlderCopy(message) }
       member.learn(urls, of: sender)
+      if let index = message.senderApplied { member.progress.note(applied: index, by: sender) }
       let peer = nodes.first { $0.id == sender }
       member.machine.peer(sender, offers: peer.map(offeredLevel))
       if let peer { member.notePriority(of: peer) }

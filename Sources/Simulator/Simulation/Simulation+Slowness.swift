@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInjection
 import MartletReplica
 
 // Faults that delay several members at once, and lose nothing.
@@ -15,6 +16,17 @@ extension Simulation {
       default: slowAllDisks()
       }
       scheduleSlowness()
+    }
+  }
+
+  var hasLastingDiskFault: Bool { scenario.map { $0 == .lagUnnoticed } ?? (seed % 7 == 2) }
+
+  /// The other faults of disks end before a member must have sent its watchers elsewhere.
+  func scheduleLastingDiskFault() {
+    let node: SimulatedNode = nodes[random.below(nodes.count)]
+    later(milliseconds(1500, 3000)) { [unowned self] in
+      note("disk hangs", node)
+      node.isDiskHung = isFaulty
     }
   }
 

@@ -173,6 +173,7 @@ package final class Simulation {
       if mismatches.hasFaults { scheduleWrongData() }
       if leadershipPlan != nil { scheduleLeadershipFault() }
       if scenario == nil { scheduleSlowness() }
+      if hasLastingDiskFault { scheduleLastingDiskFault() }
       backup?.scheduleFault()
       if backup?.plan.hasStandby == true { backup?.scheduleStandby() }
       administration?.changes.scheduleStep()

@@ -21,8 +21,8 @@ extension StoreContent {
     private var inserting: ChangeBatch?
     /// False after `discard`.
     package private(set) var hasIndex: Bool = true
-    /// A store that fits into one batch needs none.
-    private lazy var worker: Worker = Worker()
+    /// A store that fits into one batch needs none. Nil if no thread can be created.
+    private lazy var worker: Worker? = try? Worker()
     /// A larger batch is inserted faster. Two are in memory at a time.
     package var batchBytesMax = min(192 << 20, (MemoryBudget.process.limitBytes ?? .max) / 64)
 
@@ -85,6 +85,7 @@ extension StoreContent {
       nonisolated(unsafe) let full = batch
       full.sort()
       batch = waitForWorker() ?? ChangeBatch()
+      guard let worker else { return insert(full) }
       inserting = full
       worker.start { self.insert(full) }
     }
@@ -93,7 +94,7 @@ extension StoreContent {
     @discardableResult
     private func waitForWorker() -> ChangeBatch? {
       guard let batch = inserting.take() else { return nil }
-      worker.wait()
+      worker?.wait()
       return batch
     }
 
@@ -168,8 +169,8 @@ private final class Worker {
   private let jobs = Mailbox<@Sendable () -> Void>()
   private let completions = Mailbox<Void>()
 
-  init() {
-    WorkerThread(name: "martlet-index") { [jobs, completions] in
+  init() throws(ThreadError) {
+    try WorkerThread(name: "martlet-index") { [jobs, completions] in
       while let job = jobs.takeOne() {
         job()
         completions.post(())

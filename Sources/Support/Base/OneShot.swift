@@ -15,13 +15,27 @@ package final class OneShot<Value: Sendable>: Sendable {
 
   /// Ends the wait. Only the first value counts.
   package func give(_ value: Value) {
-    let waiter = state.withLock { state -> CheckedContinuation<Value, Never>? in
-      guard state.value == nil else { return nil }
+    _ = offer(value)
+  }
+
+  /// Like `give`. Returns whether the value was the first.
+  package func offer(_ value: Value) -> Bool {
+    let (isFirst, waiter) = state.withLock { state -> (Bool, CheckedContinuation<Value, Never>?) in
+      guard state.value == nil else { return (false, nil) }
       state.value = value
-      defer { state.waiter = nil }
-      return state.waiter
+      return (true, state.waiter.take())
     }
     waiter?.resume(returning: value)
+    return isFirst
+  }
+
+  /// Like `wait`, but the task's cancellation gives `fallback`.
+  package func wait(ifCancelled fallback: Value) async -> Value {
+    await withTaskCancellationHandler {
+      await wait()
+    } onCancel: {
+      give(fallback)
+    }
   }
 
   /// Suspends until there is a value. To be called once. Does not notice the task's cancellation.

@@ -96,6 +96,12 @@ public struct SharedBytes: Sendable {
     return try body(UnsafeRawBufferPointer(start: block.base + offset, count: count))
   }
 
+  /// The bytes from `start` on, without a copy.
+  package func suffix(from start: Int) -> SharedBytes {
+    precondition((0...count).contains(start))
+    return block.map { SharedBytes($0, offset + start..<offset + count) } ?? self
+  }
+
   /// The bytes as an array of their own.
   public var array: [UInt8] { withUnsafeBytes { [UInt8]($0) } }
 }

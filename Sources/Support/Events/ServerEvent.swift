@@ -135,7 +135,7 @@ package struct ServerEvent: Hashable, Sendable {
   package static let slowSync = Self(
     .warning,
     "slow fdatasync",
-    meaning: "the log's disk is slow or overloaded"
+    meaning: "the log's disk is slow or overloaded, or the process was paused"
   )
 
   // MARK: The store

@@ -89,5 +89,7 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   case backupNotReported
   /// A rotation of the authorities does not wait for the members.
   case rotationHurried
+  /// A member that does not keep up keeps its watches.
+  case lagUnnoticed
 }
 #endif

@@ -57,7 +57,7 @@ package enum Subprocess {
 
   /// Suspends until the child has ended.
   package static func waitStatus(of child: Int32) async -> Int32 {
-    await Blocking.run {
+    await BlockingWork.runToEnd(name: "martlet-child") {
       var status: Int32 = 0
       while waitpid(child, &status, 0) < 0, errno == EINTR {}
       return status

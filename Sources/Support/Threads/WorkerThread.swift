@@ -1,6 +1,16 @@
 import Glibc
 import MartletBase
 
+/// The system has refused a new thread, usually because of a limit of processes or of memory.
+package struct ThreadError: Error, CustomStringConvertible {
+  let name: String
+  let code: Int32
+
+  package var description: String {
+    "cannot start the thread \(name): \(String(cString: strerror(code)))"
+  }
+}
+
 /// A named operating-system thread that runs one body to its end.
 ///
 /// The replica, the log writer and the flush worker each own one: they block on disks and
@@ -25,7 +35,7 @@ package final class WorkerThread: Sendable {
   }
 
   /// Starts a thread. `name` shows in `top -H` and perf; the kernel keeps its first 15 bytes.
-  package init(name: String, _ body: @escaping @Sendable () -> Void) {
+  package init(name: String, _ body: @escaping @Sendable () -> Void) throws(ThreadError) {
     if let system = CurrentSystem.virtual {
       handle = .virtual(system.startThread(body))
       return
@@ -44,8 +54,31 @@ package final class WorkerThread: Sendable {
       },
       start.toOpaque()
     )
-    precondition(result == 0, "pthread_create failed with errno \(result)")
+    guard result == 0 else {
+      start.release()
+      throw ThreadError(name: name, code: result)
+    }
     self.handle = .real(handle)
+  }
+
+  /// Starts all of `count` threads, or none: after a failure it calls `stop`, which must end the bodies, and waits for them.
+  package static func pool(
+    of count: Int,
+    name: (_ number: Int) -> String,
+    stop: () -> Void,
+    _ body: @escaping @Sendable (_ number: Int) -> Void
+  ) throws(ThreadError) -> [WorkerThread] {
+    var threads: [WorkerThread] = []
+    for number in 0..<count {
+      do throws(ThreadError) {
+        threads.append(try WorkerThread(name: name(number)) { body(number) })
+      } catch {
+        stop()
+        for thread in threads { thread.join() }
+        throw error
+      }
+    }
+    return threads
   }
 
   /// Waits for the body to return. Call once.

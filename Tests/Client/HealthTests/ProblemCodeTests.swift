@@ -124,6 +124,7 @@ private struct Scene {
     case .memberCutOff: view.stop(2, as: .cutOff)
     case .memberNotStarted: view.stop(2, as: .notStarted)
     case .memberBehind: view.members[2].report?.appliedIndex = 1
+    case .memberNotReady: view.members[2].report?.progress = .init(readiness: "starting")
     case .memberLeaderless: view.members[2].report?.leaderID = 0
     case .memberRunsEtcd: view.members[2].runsEtcd = true
     case .peerLinkBroken: view.members[2].fault = .init(.other, "refused")
@@ -155,6 +156,12 @@ private struct Scene {
       view.limits = [.init(name: "prefix:a", resource: "keys", used: 9, max: 10)]
     case .diskLow: own.diskFreeBytes = 1
     case .diskFailing: view.members[2].report?.diskFailure = "I/O error"
+    case .diskSlow: own.progress = .init(syncs: .init(slow: 20, milliseconds: 400))
+    case .networkSlow:
+      own.progress = .init(links: [
+        .init(memberID: 102, roundTrips: .init(slow: 9, milliseconds: 800))
+      ])
+    case .processStarved: own.progress = .init(schedulingDelays: .init(slow: 50, milliseconds: 90))
     case .memoryLow: own.memory = .init(limitBytes: 100, keyIndexBytes: 20, leaseBytes: 20)
     case .connectionsClosed: own.memory = .init(limitBytes: 100, closedConnections: 1)
     case .repeatedRestarts: own.recentCrashes = 3

@@ -173,10 +173,10 @@ struct MachineTests {
     #expect(member.machine.status.readsAreLocal)
     member.propose(.put, Self.put("a").encoded(), RequestHandle(loop: 0, call: 1))
     let lost = member.turn().writes
-    #expect(member.machine.diskFailure == nil)
+    #expect(member.machine.status.logState.failure == nil)
     member.machine.logFailed()
-    #expect(member.machine.diskFailure != nil)
     var writes = lost + member.turn().writes
+    #expect(member.machine.status.logState == .failing)
     #expect(member.machine.status.role != .leader)
     #expect(!member.machine.status.readsAreLocal)
     member.propose(.put, Self.put("b").encoded(), RequestHandle(loop: 0, call: 2))

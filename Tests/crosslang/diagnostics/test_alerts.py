@@ -50,6 +50,7 @@ def standby(name: str, **labels: str) -> str:
 
 PEER = series("etcd_network_active_peers", Local="a", Remote="b")
 FAST_SYNCS = series("etcd_disk_wal_fsync_duration_seconds_bucket", le="0.256")
+FAST_TRIPS = series("etcd_network_peer_round_trip_time_seconds_bucket", To="b", le="0.1024")
 FREE = series("martlet_disk_free_bytes", use="log")
 EXPIRY = series("martlet_certificate_expiry_timestamp_seconds", use="cert-file", subject="a")
 CLIENT_EXPIRY = "martlet_client_certificate_expiry_timestamp_seconds"
@@ -76,6 +77,10 @@ HEALTHY = {
     FAST_SYNCS: rising(100),
     series("etcd_disk_wal_fsync_duration_seconds_bucket", le="1.024"): rising(100),
     series("etcd_disk_wal_fsync_duration_seconds_bucket", le="+Inf"): rising(100),
+    FAST_TRIPS: rising(19),
+    series("etcd_network_peer_round_trip_time_seconds_bucket", To="b", le="0.8192"): rising(20),
+    series("etcd_network_peer_round_trip_time_seconds_bucket", To="b", le="+Inf"): rising(20),
+    series("martlet_lagging"): steady(0), series("martlet_scheduling_delay_seconds"): steady(0.015),
     series("process_open_fds"): steady(790), series("process_max_fds"): steady(1000),
     series("martlet_store_live_bytes"): steady(500), HISTORY: steady(290), QUOTA: steady(1000),
     # Releases up to 0.6.0 lack these.
@@ -120,6 +125,10 @@ SCENARIOS: list[tuple[dict[str, str], str]] = [
     ({series("etcd_server_proposals_failed_total"): rising(1)}, "ProposalsFailing"),
     ({series("etcd_server_proposals_pending"): steady(1100)}, "ProposalsPending"),
     ({FAST_SYNCS: rising(90)}, "SlowDisk"),
+    ({FAST_TRIPS: rising(15)}, "SlowNetwork"),
+    ({series("martlet_scheduling_delay_seconds"): steady(0.03)}, "ProcessStarved"),
+    ({series("martlet_lagging"): lately(0, 1, 1)}, ""),
+    ({series("martlet_lagging"): lately(0, 1, 4)}, "MemberBehind"),
     ({series("process_open_fds"): steady(810)}, "FileDescriptorsLow"),
     ({LEASES: steady(11)}, "MemoryLow"),
     ({MEMORY_USED: steady(39), LEASES: steady(11)}, ""),

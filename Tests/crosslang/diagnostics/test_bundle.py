@@ -55,6 +55,7 @@ def test_a_bundle_has_no_secrets_and_needs_no_quorum(tmp_path):
         assert found("planted-name", plain) == set() and "limit-nearly-reached" in plain["status.txt"]
         assert [secret for secret in secrets if found(secret, plain) or found(secret, named)] == []
         assert sum("martlet_memory_held_bytes" in text for text in plain.values()) == 3
+        assert re.search(r"(?m)^a: \S+ warn\w* request stats \(\d+ times since", plain["warnings.txt"]), plain["warnings.txt"]
         assert file.stat().st_size < 100_000
 
         for member in cluster.members[1:]:

@@ -13,11 +13,14 @@ import grpc
 import pytest
 from cluster_load import API, check_equal_stores, eventually, status
 from harness import STEADY, Cluster, Member
+from member_tools import wait_for_log
 from semantics import CHANNEL_OPTIONS
-from support import v2
+from support import bulk, v2
 from support.bulk import field
 from support.fixtures import api  # noqa: F401
+from support.leadership import lead
 from support.memory_limit import confine, nested_group
+from support.releases import run_release
 from support.status import Operator, Step
 
 pytestmark = [pytest.mark.root, pytest.mark.may_skip("cgroup")]
@@ -83,11 +86,6 @@ def fill(api: API, members: list[Member], key_bytes: int, deletes: bool = False,
         return list(pool.map(run, range(WRITER_COUNT)))
 
 
-def run_release(member: Member) -> Member:
-    member.command = lambda: [f"{os.environ['MARTLET_0_6_0_BIN_DIR']}/martlet", *Member.command(member)[1:]]
-    return member
-
-
 @contextlib.contextmanager
 def limited(cluster: Cluster, mebibytes: list[int | None]) -> Iterator[Cluster]:
     with contextlib.ExitStack() as stack:
@@ -96,15 +94,6 @@ def limited(cluster: Cluster, mebibytes: list[int | None]) -> Iterator[Cluster]:
                 confine(member, stack.enter_context(nested_group(limit * MIB)))
         yield stack.enter_context(cluster)
         assert [member.process.poll() for member in cluster.members] == [None] * len(mebibytes)
-
-
-def lead(api: API, cluster: Cluster, member: Member) -> None:  # noqa: F811
-    def move() -> bool:
-        with api.patient(cluster.leader()) as channel:
-            request = api.pb.MoveLeaderRequest(targetID=status(api, member).header.member_id)
-            api.grpc.MaintenanceStub(channel).MoveLeader(request, timeout=30)
-        return cluster.leader() is member
-    eventually("the leader moves", move)
 
 
 def delete_all(api: API, member: Member) -> int:  # noqa: F811
@@ -330,3 +319,16 @@ def test_a_directory_that_the_last_release_has_outgrown(api):  # noqa: F811
         assert member.process.poll() is None, "the member was killed"
         Operator(member).wait_until_healthy()
         churn(api, [member], 48, 2_000_000)
+
+
+def test_a_start_that_nears_the_limit_says_so(api):  # noqa: F811
+    """The kernel gives no reason in the log when it kills the member."""
+    warning = "loading the keys has taken three quarters of the memory limit"
+    with nested_group() as group, Member("martlet", [bulk.FLAG]) as member:
+        with api.patient(member) as channel:
+            bulk.fill(channel, 150_000, 1000, 8)
+        member.stop()
+        member.start().stop()
+        assert warning not in member.whole_log()
+        confine(member, group).start(wait=False)
+        wait_for_log(member, warning)

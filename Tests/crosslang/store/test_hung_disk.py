@@ -1,6 +1,6 @@
 """No event loop waits for a disk. Each kind of write and sync hangs in turn, for as long as the
-checks take: heartbeats, forwarding, lease renewals, serializable reads, watches, /livez and
-/metrics continue on every connection."""
+checks take: heartbeats, lease renewals, serializable reads, /livez and /metrics continue on every
+connection. So do forwarding and watches, until the member lags and sends their clients elsewhere."""
 
 import concurrent.futures
 import contextlib
@@ -12,10 +12,12 @@ import urllib.request
 
 import grpc
 import pytest
-from cluster_load import Load, eventually, leader_among, status
+from cluster_load import Load, eventually, status
 from harness import STEADY, Cluster, paused
 from support.fixtures import api  # noqa: F401
 from support.hung_disk import HungDisk, build_library
+from support.lagging import is_lagging, is_not_executed
+from support.leadership import lead
 
 pytestmark = pytest.mark.slow
 
@@ -30,25 +32,20 @@ def library(tmp_path_factory):
     return build_library(tmp_path_factory.mktemp("hung-disk"))
 
 
-def lead(api, cluster, member):  # noqa: F811
-    """Moves the leadership to a member."""
-    def move():
-        leader = leader_among(api, cluster.members)
-        if leader is not member:
-            target = status(api, member).header.member_id
-            with api.channel(leader) as channel:
-                api.grpc.MaintenanceStub(channel).MoveLeader(
-                    api.pb.MoveLeaderRequest(targetID=target), timeout=5)
-        return leader is member
-    eventually(f"{member.name} leads", move)
-
-
 def put(api, member, key, value=b"v", lease=0):  # noqa: F811
     def attempt():
         with api.channel(member) as channel:
             return api.grpc.KVStub(channel).Put(
                 api.pb.PutRequest(key=key, value=value, lease=lease), timeout=5).header.revision
     return eventually("a put", attempt)
+
+
+@contextlib.contextmanager
+def unless_sent_elsewhere(is_possible):
+    try:
+        yield
+    except grpc.RpcError as error:
+        assert is_possible and is_not_executed(error), error
 
 
 class Checks(contextlib.ExitStack):
@@ -74,9 +71,10 @@ class Checks(contextlib.ExitStack):
                                            start_revision=read.header.revision)
             watch = stubs.WatchStub(channel).Watch(
                 iter([pb.WatchRequest(create_request=create)]), timeout=SECONDS)
-            assert next(watch).created
-            response = next(watch)
-            assert response.events or response.compact_revision
+            with unless_sent_elsewhere(is_possible=bool(self.others)):
+                assert next(watch).created
+                response = next(watch)
+                assert response.events or response.compact_revision
             watch.cancel()
             assert eventually(
                 "a renewal", lambda channel=channel: is_leaderless() or self.renew(channel), SECONDS)
@@ -101,7 +99,7 @@ class Checks(contextlib.ExitStack):
             calls.append(stubs.KVStub(self.channels[0]).Put.future(pb.PutRequest(key=key)))
             with self.api.channel(self.others[0]) as channel:
                 return stubs.KVStub(channel).Range(pb.RangeRequest(key=key), timeout=5).count
-        eventually("a forwarded put", lambda: unless() or is_committed(), SECONDS)
+        eventually("a forwarded put", lambda: unless() or is_lagging(self.member) or is_committed(), SECONDS)
         for call in calls:
             call.cancel()
 

@@ -1,5 +1,7 @@
 """Members that run the released version, which `Tests/build-released` builds."""
 
+import os
+
 import pytest
 from harness import Member
 
@@ -13,3 +15,9 @@ def use_released_version(member: Member) -> None:
     """From its next start, until `del member.command`. The released version does not know `HOLD`."""
     words = [f"{RELEASED}/martlet", *(word for word in Member.command(member)[1:] if word != HOLD)]
     member.command = lambda: words
+
+
+def run_release(member: Member) -> Member:
+    """The same with release 0.6.0."""
+    member.command = lambda: [f"{os.environ['MARTLET_0_6_0_BIN_DIR']}/martlet", *Member.command(member)[1:]]
+    return member

@@ -1,4 +1,4 @@
-// The Go counterpart of Tests/Client/FaultWorker, for test_with_go.py and recovery.py. It holds every lock until `stop`.
+// The Go counterpart of Tests/Client/FaultWorker, for the tests and the benchmarks. The role `lock` holds its lock until `stop`.
 package main
 
 import (
@@ -71,6 +71,10 @@ func run(ctx context.Context, session *concurrency.Session, words []string) {
 		report("held", mutex.Key())
 	case "probe":
 		probe(ctx, session.Client(), target)
+	case "contend":
+		for ctx.Err() == nil {
+			contend(ctx, session.Client(), target, must(time.ParseDuration(words[2]+"s")))
+		}
 	case "campaign":
 		check(election.Campaign(ctx, name))
 		report("held", election.Key())
@@ -118,6 +122,23 @@ func probe(ctx context.Context, client *clientv3.Client, key string) {
 			report("put", "")
 		}
 		cancel()
+	}
+}
+
+// Holds the lock again and again, until an error. Like most programs, it neither requires a leader nor limits the wait.
+func contend(ctx context.Context, client *clientv3.Client, name string, duration time.Duration) {
+	defer time.Sleep(200 * time.Millisecond)
+	session, err := concurrency.NewSession(client, concurrency.WithTTL(must(strconv.Atoi(os.Getenv("TTL")))))
+	if err != nil {
+		return
+	}
+	defer session.Close()
+	for mutex := concurrency.NewMutex(session, name); mutex.Lock(ctx) == nil; time.Sleep(time.Second) {
+		report("held", mutex.Key())
+		time.Sleep(duration)
+		if mutex.Unlock(ctx) != nil {
+			return
+		}
 	}
 }
 

@@ -36,7 +36,7 @@ final class RoleSession: Sendable {
   private func credentials(isCancelled: () -> Bool) throws(S3Failure) -> S3Credentials {
     while true {
       let (action, startsRequest) = renewal.withLock { $0.next(at: .now) }
-      if startsRequest { WorkerThread(name: "s3-credentials") { self.renew() }.detach() }
+      if startsRequest { startRenewal() }
       switch action {
       case .use(let credentials): return credentials
       case .fail(let failure): throw failure
@@ -44,6 +44,15 @@ final class RoleSession: Sendable {
         guard !isCancelled() else { throw S3Failure(kind: .cancelled, description: "cancelled") }
         usleep(Self.pollMicroseconds)
       }
+    }
+  }
+
+  private func startRenewal() {
+    do throws(ThreadError) {
+      try WorkerThread(name: "s3-credentials") { self.renew() }.detach()
+    } catch {
+      let failure = S3Failure(description: "\(error)", isTransient: true)
+      renewal.withLock { $0.failed(failure, at: .now) }
     }
   }
 

@@ -119,7 +119,7 @@ final class CacheDriver: Sendable {
       if await watch.stream == .dedicated { await watch.requestProgress() }
       let (current, time) = try await confirmation(after: before)
       let reached: Void? = try await withTimeLimit(WatchHeartbeat.silenceMax) {
-        () async throws(ClientError) in
+        [self] () async throws(ClientError) in
         try await reach(current)
       }
       if reached != nil {
@@ -169,7 +169,7 @@ final class CacheDriver: Sendable {
         if let result = state.read(outcome) { return try result.get() }
         await state.read(\.watch)?.requestProgress()
         if .now >= start + Self.progressPatience { await state.read(\.watch)?.suggest(revision) }
-        try await withTimeLimit(backoff.nextPause()) { () async throws(ClientError) in
+        try await withTimeLimit(backoff.nextPause()) { [self] () async throws(ClientError) in
           try await state.wait { outcome($0) }
         }
       }

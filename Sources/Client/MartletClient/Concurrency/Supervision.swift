@@ -1,3 +1,5 @@
+import MartletBase
+
 /// Runs `body` on the caller's actor, and `monitor` beside it. The first to end cancels the other. Returns the result of
 /// `body` when both have ended.
 func supervising<Value: Sendable>(
@@ -42,19 +44,14 @@ private final class BorrowedClosure<Value: Sendable>: @unchecked Sendable {
 /// The result of `body`; nil if it was cancelled because `limit` had passed.
 func withTimeLimit<Value: Sendable>(
   _ limit: Duration?,
-  _ body: @Sendable () async throws(ClientError) -> Value
+  _ body: @escaping @Sendable () async throws(ClientError) -> Value
 ) async throws(ClientError) -> Value? {
   guard let limit else { return try await body() }
   let end: ContinuousClock.Instant = .now + limit
-  do {
-    return try await supervising {
-      try await body()
-    } by: {
-      try? await Task.sleep(until: end)
-    }
+  do throws(ClientError) {
+    return try await withTimeout(limit, body)
   } catch {
-    let failure = error as? ClientError ?? .canceled()
-    guard failure.code == .canceled, !Task.isCancelled, .now >= end else { throw failure }
+    guard error.code == .canceled, !Task.isCancelled, .now >= end else { throw error }
     return nil
   }
 }

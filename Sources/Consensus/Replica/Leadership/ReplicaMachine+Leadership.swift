@@ -39,11 +39,15 @@ extension ReplicaMachine {
     return raft.reportDown(id, rank: rank)
   }
 
-  /// Called with each tick. A follower says whether it is fit to lead, and a leader hands over to a preferred voter.
+  /// Called with each tick. A follower says whether it is fit to lead, and a leader hands over if it lags, or to a preferred voter.
   func followPriorities() {
     raft.declinesLeadership =
       status.isCorrupt || !raft.mayLead || logWrites.isDiskFull || flushes.isStoreFull
-      || hasFullBacklog || preference.isAbstaining(tick: tickCount)
+      || hasFullBacklog || isLagging || preference.isAbstaining(tick: tickCount)
+    // A leader confirms the renewals of leases only after it has applied the log.
+    if isLagging, raft.transferee == .none, !preference.isAbstaining(tick: tickCount) {
+      _ = transferLeadership()
+    }
     guard raft.role == .leader, raft.transferee == .none, preference.isCheckDue(tick: tickCount),
       let target = preference.check(
         raft.progress,
@@ -58,11 +62,10 @@ extension ReplicaMachine {
   /// Returns the target if a transfer has begun because of priorities since the last call.
   package func takePreferredTransferee() -> MemberID? { preference.takeTransferee() }
 
-  /// Why the log cannot be written, for operators; nil when it can.
-  package var diskFailure: String? {
-    if logWrites.isDiskFull { return "no space left on device" }
-    return logWrites.hasFailed || logWrites.isHung(tick: tickCount)
-      ? "a write to the log hangs or fails" : nil
+  var logState: ReplicaStatus.LogState {
+    if logWrites.isDiskFull { return .full }
+    if logWrites.hasFailed { return .failing }
+    return logWrites.isHung(tick: tickCount) ? .hung : .working
   }
 
   /// Whether the log's disk hangs; see `DiskPace`. Always false for a member that is alone, since no other could lead

@@ -14,6 +14,8 @@ package struct ClusterObservation: Sendable {
   /// The lag that it reports meanwhile, without a restore point.
   package static let pendingLag: Duration = .milliseconds(1)
   private static let comparisonNanoseconds: UInt64 = 1_000_000_000
+  /// Voters whose linearizable read outlasts their report are asked again until this time has passed.
+  private static let readNanoseconds: UInt64 = 2_500_000_000
   private static let retryNanoseconds: UInt64 = 50_000_000
 
   private let host: any TableHost & ComparisonHost
@@ -27,6 +29,7 @@ package struct ClusterObservation: Sendable {
 
   /// The response has no header, and nothing about a managed cluster. A standby has no quorum to confirm.
   package func run(as role: MemberRole = .member) async -> Martletpb.ClusterReportResponse {
+    let begin: UInt64 = host.now
     let before = (host.replicaStatus.leader, host.others)
     let (hasQuorum, members) = await concurrently {
       role.canConfirmReads ? await confirmQuorum() : false
@@ -40,6 +43,7 @@ package struct ClusterObservation: Sendable {
       response.members = await observeAll()
     }
     if response.hasQuorum {
+      await awaitReads(&response.members, until: begin + Self.readNanoseconds)
       await awaitFirstListing(&response.members)
       await compare(&response.members)
     }
@@ -58,7 +62,18 @@ package struct ClusterObservation: Sendable {
       while await host.linearizableReadFailure() != nil {
         guard await host.pause(nanoseconds: Self.retryNanoseconds) else { return false }
       }
-      return !Task.isCancelled
+      return true
+    }
+  }
+
+  private func awaitReads(_ members: inout [Martletpb.ObservedMember], until deadline: UInt64) async
+  {
+    while host.now < deadline {
+      let pending: [Member] = members.filter(\.awaitsRead).compactMap { host.members[$0.memberID] }
+        .filter { !$0.isLearner }
+      guard !pending.isEmpty, await host.pause(nanoseconds: Self.retryNanoseconds) else { return }
+      let new: [Martletpb.ObservedMember] = await observeAll(pending)
+      members = members.map { old in new.first { $0.memberID == old.memberID } ?? old }
     }
   }
 
@@ -104,20 +119,17 @@ package struct ClusterObservation: Sendable {
     within nanoseconds: UInt64,
     _ body: @escaping @Sendable () async -> Bool
   ) async -> Bool {
-    await withTaskGroup(of: Bool.self) { group in
-      group.addTask { await body() }
-      group.addTask {
-        _ = await host.pause(nanoseconds: nanoseconds)
-        return false
-      }
-      defer { group.cancelAll() }
-      return await group.next() ?? false
+    let sleep: @Sendable (Duration) async -> Void = { _ in
+      _ = await host.pause(nanoseconds: nanoseconds)
+    }
+    return await withTimeout(.nanoseconds(nanoseconds), sleep: sleep) {
+      await body() && !Task.isCancelled
     }
   }
 
-  private func observeAll() async -> [Martletpb.ObservedMember] {
+  private func observeAll(_ listed: [Member]? = nil) async -> [Martletpb.ObservedMember] {
     await withTaskGroup(of: Martletpb.ObservedMember.self) { group in
-      for member in host.members.members { group.addTask { await observe(member) } }
+      for member in listed ?? host.members.members { group.addTask { await observe(member) } }
       var members: [Martletpb.ObservedMember] = []
       for await member in group { members.append(member) }
       return members.sorted { $0.memberID < $1.memberID }
@@ -127,6 +139,11 @@ package struct ClusterObservation: Sendable {
 
 extension Martletpb.ObservedMember {
   fileprivate var memberID: MemberID { MemberID(listed?.member?.id ?? 0) }
+
+  fileprivate var awaitsRead: Bool {
+    guard isReachable, let progress = report?.progress, !progress.hasRead else { return false }
+    return Readiness(rawValue: progress.readiness)?.servesClients == true
+  }
 
   fileprivate var hasPendingLag: Bool {
     let lag: Duration = .milliseconds(report?.backup?.lagMilliseconds ?? 0)

@@ -77,6 +77,8 @@ package enum RequestError: UInt8, Error, CaseIterable, Sendable {
   case invalidLimit
   case tooManyLimits
   case invalidSetting
+  /// The member does not keep up, so the client should repeat the request at another.
+  case lagging
 }
 
 extension RequestError {

@@ -185,7 +185,7 @@ package final class CertificateRenewer: Sendable {
     isRevoked: @escaping @Sendable (CertificateSummary) -> Bool
   ) async {
     await concurrently {
-      await WorkerThread.run(name: "martlet-certs", closing: self.writer) {
+      await BlockingWork.runJob(name: "martlet-certs", closing: self.writer) {
         // Only changes are written, so that a member with an outdated list does not keep undoing the updates of
         // another one that shares the file.
         var written: [String] = []

@@ -2,6 +2,7 @@ import Logging
 import MartletConfiguration
 import MartletEnrollment
 import MartletFlags
+import MartletMember
 import MartletPodRules
 import MartletTLS
 import MartletThreads
@@ -12,16 +13,28 @@ final class ClientSecretKeeper: Sendable {
   private let command: PodCommand
   private let api: KubernetesAPI
   private let member: PodMember
+  private let tasks: FailingTasks
   private let logger: Logger
   private let isPending: Atomic<Bool>
   /// Whether the Secret had no content when it was last read.
   private let isEmpty = Atomic(false)
 
+  private static let task: String = "updating the client Secret"
   private static let interval: Duration = .seconds(5)
   private static let leadershipInterval: Duration = .milliseconds(500)
 
-  init(command: PodCommand, api: KubernetesAPI, member: PodMember, logger: Logger) {
-    (self.command, self.api, self.member, self.logger) = (command, api, member, logger)
+  init(
+    command: PodCommand,
+    api: KubernetesAPI,
+    member: PodMember,
+    tasks: FailingTasks,
+    logger: Logger
+  ) {
+    self.command = command
+    self.api = api
+    self.member = member
+    self.tasks = tasks
+    self.logger = logger
     isPending = Atomic(!command.flags["client-secret"].isEmpty)
   }
 
@@ -32,7 +45,6 @@ final class ClientSecretKeeper: Sendable {
   /// The background job.
   func run() async {
     guard !command.flags["client-secret"].isEmpty else { return }
-    var failures = FailureLog("cannot update the client Secret", logger)
     // Kept until it is saved, so that a Secret that cannot be written does not fill the cluster's table of certificates.
     var unsaved: ApplicationCredentials?
     var hasOwnEndpoint = false
@@ -42,9 +54,9 @@ final class ClientSecretKeeper: Sendable {
       guard let registrar = await member.confirmedLeader()?.registrar else { continue }
       do {
         try await update(with: registrar, &unsaved)
-        failures.clear()
+        tasks.note(Self.task, nil)
       } catch {
-        failures.note(error)
+        tasks.note(Self.task, "\(error)")
         // A member that has filled the Secret before must become ready without the API.
         if KubernetesAPI.isTemporary(error), isEmpty.load(ordering: .relaxed) { continue }
       }

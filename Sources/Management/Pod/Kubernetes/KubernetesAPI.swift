@@ -82,7 +82,7 @@ final class KubernetesAPI: Sendable {
         continue
       }
       let began: ContinuousClock.Instant = .now
-      let result = await Blocking.run {
+      let result = try await BlockingWork.run(name: "martlet-api") {
         Result { try self.send(method, to: target, timeout: pace.timeout) }
       }
       let timeout: Duration = min(

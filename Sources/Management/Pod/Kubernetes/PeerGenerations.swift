@@ -36,7 +36,10 @@ final class PeerGenerations: Sendable {
     await withTaskGroup(of: UInt32.self) { group in
       for ordinal in 0..<SetView.replicasMax where ordinal != identity.ordinal {
         group.addTask {
-          await Blocking.run { (try? self.ask(self.identity.host(of: ordinal))) ?? 0 }
+          let generation: UInt32? = try? await BlockingWork.run(name: "martlet-pods") {
+            try self.ask(self.identity.host(of: ordinal))
+          }
+          return generation ?? 0
         }
       }
       return await group.reduce(0) { max($0, $1) }

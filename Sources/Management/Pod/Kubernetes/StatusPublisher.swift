@@ -1,5 +1,6 @@
 import Logging
 import MartletJSON
+import MartletMember
 import MartletPodRules
 import MartletTLS
 import MartletThreads
@@ -9,6 +10,7 @@ import Synchronization
 final class StatusPublisher: Sendable {
   private let api: KubernetesAPI
   private let pod: String
+  private let tasks: FailingTasks
   private let logger: Logger
   private let latest = Mutex(PodStatus(.starting, "The pod is starting."))
   private let changes = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
@@ -17,8 +19,11 @@ final class StatusPublisher: Sendable {
   /// Kubernetes deletes an event after an hour.
   private static let reminderInterval: Duration = .seconds(1800)
 
-  init(pod: String, api: KubernetesAPI, logger: Logger) {
-    (self.pod, self.api, self.logger) = (pod, api, logger)
+  init(pod: String, api: KubernetesAPI, tasks: FailingTasks, logger: Logger) {
+    self.pod = pod
+    self.api = api
+    self.tasks = tasks
+    self.logger = logger
   }
 
   var current: PodStatus { latest.withLock { $0 } }
@@ -36,7 +41,6 @@ final class StatusPublisher: Sendable {
 
   /// The background job.
   func run() async {
-    var failures = FailureLog("cannot publish the pod's status", logger)
     let reminders = Task {
       while await Task.pause(for: Self.reminderInterval) {
         if current.needsOperator { changes.continuation.yield() }
@@ -44,13 +48,10 @@ final class StatusPublisher: Sendable {
     }
     defer { reminders.cancel() }
     for await _ in changes.stream {
-      do {
+      let isSent: Bool = await tasks.attempt("publishing the pod's status") {
         try await send(current)
-        failures.clear()
-      } catch {
-        failures.note(error)
-        if await Task.pause(for: Self.retryInterval) { changes.continuation.yield() }
       }
+      if !isSent, await Task.pause(for: Self.retryInterval) { changes.continuation.yield() }
     }
   }
 

@@ -21,7 +21,7 @@ enum OfflineTool {
     close(ends[1])
     guard error == 0 else { throw failure(error) }
     let text: String = await withTaskCancellationHandler {
-      await Blocking.run { relay(output, to: logger) }
+      await BlockingWork.runToEnd(name: "martlet-child") { relay(output, to: logger) }
     } onCancel: {
       kill(child, SIGTERM)
     }

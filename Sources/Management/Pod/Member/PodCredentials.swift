@@ -1,8 +1,8 @@
-import Logging
 import MartletCrypto
 import MartletEnrollment
 import MartletFiles
 import MartletFlags
+import MartletMember
 import MartletMemberFiles
 import MartletPodRules
 import MartletThreads
@@ -12,22 +12,18 @@ struct PodCredentials: Sendable {
   let command: PodCommand
   let member: PodMember
   let keeper: ClientSecretKeeper
-  let logger: Logger
+  let tasks: FailingTasks
 
   private static let interval: Duration = .seconds(2)
 
   /// The background job.
   func run() async {
     guard command.isManaged else { return }
-    var failures = FailureLog("cannot update the credentials of the pods", logger)
     while await Task.pause(for: Self.interval) {
       guard member.state.isServing, let registrar = member.serving?.registrar else { continue }
-      do {
+      await tasks.attempt("updating the credentials of the pods") {
         try await revokePredecessors(with: registrar)
         if member.isLeader { try await lead(with: registrar) }
-        failures.clear()
-      } catch {
-        failures.note(error)
       }
     }
   }
@@ -35,10 +31,11 @@ struct PodCredentials: Sendable {
   /// Only once for a volume, so that a renewal does not revoke the copies of this pod's own file.
   private func revokePredecessors(with registrar: Registrar) async throws {
     let marker: String = "\(command.dataDirectory)/tls/predecessors-revoked"
-    guard await !Blocking.run({ Files.exists(marker) }),
-      try await registrar.revokePredecessors(except: keeper.rootSerial())
-    else { return }
-    try await Blocking.run { Result { try AtomicFile.replace(marker, with: []) } }.get()
+    let isDone: Bool = try await BlockingWork.run(name: "martlet-volume") { Files.exists(marker) }
+    guard !isDone, try await registrar.revokePredecessors(except: keeper.rootSerial()) else {
+      return
+    }
+    try await BlockingWork.run(name: "martlet-volume") { try AtomicFile.replace(marker, with: []) }
   }
 
   private func lead(with registrar: Registrar) async throws {

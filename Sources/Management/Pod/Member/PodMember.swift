@@ -59,7 +59,7 @@ final class PodMember: Sendable {
 
   func isReady(within timeout: Duration = readTimeout) async -> Bool {
     guard let local = serving?.local else { return false }
-    return await local.linearizableReadFailure(within: timeout) == nil
+    return await withTimeout(timeout) { await local.linearizableReadFailure() == nil }
   }
 
   /// The member, if it serves and leads, and has applied all that a quorum had acknowledged before the call.

@@ -31,7 +31,7 @@ extension Martletpb.StandbyStatusRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyStatusRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(194)
+      martlet_message_at(197)
     }
   }
 }
@@ -86,7 +86,7 @@ extension Martletpb.StandbyStatusResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyStatusResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(195)
+      martlet_message_at(198)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -159,7 +159,7 @@ extension Martletpb.PromoteRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__PromoteRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(164)
+      martlet_message_at(167)
     }
 
     /// Whether to promote even if the rest of the backup cannot be read.
@@ -230,7 +230,7 @@ extension Martletpb.PromoteResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__PromoteResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(165)
+      martlet_message_at(168)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -324,7 +324,7 @@ extension Martletpb.StreamPosition {
     @inlinable public init(raw: UnsafePointer<Martletpb__StreamPosition>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(196)
+      martlet_message_at(199)
     }
 
     /// The Raft index of the entry.
@@ -711,7 +711,7 @@ extension Martletpb.VerificationReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__VerificationReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(200)
+      martlet_message_at(204)
     }
 
     /// The last successful verification; absent if there is none.
@@ -824,7 +824,7 @@ extension Martletpb.StandbyReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(193)
+      martlet_message_at(196)
     }
 
     /// The URL of the backup history that the standby follows.

@@ -165,7 +165,7 @@ extension Martletpb.SetLimitRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetLimitRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(182)
+      martlet_message_at(185)
     }
 
     /// The subject and its new values. Use -1 to leave a value unchanged; 0 or an omitted value means unlimited.
@@ -233,7 +233,7 @@ extension Martletpb.SetLimitResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetLimitResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(183)
+      martlet_message_at(186)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -296,7 +296,7 @@ extension Martletpb.ListLimitsRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListLimitsRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(141)
+      martlet_message_at(142)
     }
   }
 }
@@ -355,7 +355,7 @@ extension Martletpb.ListLimitsResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListLimitsResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(142)
+      martlet_message_at(143)
     }
 
     /// Identifies the responding member and the state of its store.

@@ -116,7 +116,7 @@ extension Martletpb.TopRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__TopRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(198)
+      martlet_message_at(202)
     }
 
     /// The grouping; `CLIENT` by default.
@@ -205,7 +205,7 @@ extension Martletpb.TopResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__TopResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(199)
+      martlet_message_at(203)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -330,7 +330,7 @@ extension Martletpb.LoadRow {
     @inlinable public init(raw: UnsafePointer<Martletpb__LoadRow>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(148)
+      martlet_message_at(149)
     }
 
     /// The client address, user name, prefix or method.
@@ -440,7 +440,7 @@ extension Martletpb.MissingMember {
     @inlinable public init(raw: UnsafePointer<Martletpb__MissingMember>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(159)
+      martlet_message_at(161)
     }
 
     /// The member's ID.
@@ -507,7 +507,7 @@ extension Martletpb.SlowRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SlowRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(190)
+      martlet_message_at(193)
     }
 
     /// The maximum number of requests to list, up to 1,000; 0 for 20.
@@ -576,7 +576,7 @@ extension Martletpb.SlowResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SlowResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(191)
+      martlet_message_at(194)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -705,7 +705,7 @@ extension Martletpb.SlowCall {
     @inlinable public init(raw: UnsafePointer<Martletpb__SlowCall>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(189)
+      martlet_message_at(192)
     }
 
     /// The time at which the request ended, in milliseconds since 1970.

@@ -31,7 +31,7 @@ extension Martletpb.PermissionChangesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__PermissionChangesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(162)
+      martlet_message_at(164)
     }
   }
 }
@@ -72,7 +72,7 @@ extension Martletpb.PermissionChangesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__PermissionChangesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(163)
+      martlet_message_at(165)
     }
   }
 }

@@ -223,6 +223,8 @@ extension Martletpb {
     /// The kind of `failure`: `silent`, `closed`, `tls`, `unknown-authority`, `not-tls`, `other-cluster` or `other`. More may be
     /// added. Releases up to 0.5.0 leave it empty.
     public var failureKind: String = ""
+    /// How often the responding member has seen a new process of the member within the last ten minutes.
+    public var recentStarts: UInt64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -234,7 +236,8 @@ extension Martletpb {
       wasNeverReached: Bool = false,
       version: String = "",
       runsEtcd: Bool = false,
-      failureKind: String = ""
+      failureKind: String = "",
+      recentStarts: UInt64 = 0
     ) {
       self.listed = listed
       self.isReachable = isReachable
@@ -245,6 +248,7 @@ extension Martletpb {
       self.version = version
       self.runsEtcd = runsEtcd
       self.failureKind = failureKind
+      self.recentStarts = recentStarts
     }
 
     public init() {}
@@ -271,7 +275,7 @@ extension Martletpb.ObservedMember {
     @inlinable public init(raw: UnsafePointer<Martletpb__ObservedMember>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(160)
+      martlet_message_at(162)
     }
 
     /// The member's entry in the member list.
@@ -308,6 +312,9 @@ extension Martletpb.ObservedMember {
     /// The kind of `failure`: `silent`, `closed`, `tls`, `unknown-authority`, `not-tls`, `other-cluster` or `other`. More may be
     /// added. Releases up to 0.5.0 leave it empty.
     @inlinable public var failureKind: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.failure_kind.data, count: raw.pointee.failure_kind.len) }
+
+    /// How often the responding member has seen a new process of the member within the last ten minutes.
+    @inlinable public var recentStarts: UInt64 { raw.pointee.recent_starts }
   }
 }
 
@@ -322,6 +329,7 @@ extension Martletpb.ObservedMember: WireMessage {
     version = String(decoding: view.version, as: UTF8.self)
     runsEtcd = view.runsEtcd
     failureKind = String(decoding: view.failureKind, as: UTF8.self)
+    recentStarts = view.recentStarts
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__ObservedMember> {
@@ -335,6 +343,7 @@ extension Martletpb.ObservedMember: WireMessage {
     raw.pointee.version = arena.copy(version)
     raw.pointee.runs_etcd = runsEtcd ? 1 : 0
     raw.pointee.failure_kind = arena.copy(failureKind)
+    raw.pointee.recent_starts = recentStarts
     return raw
   }
 }
@@ -424,6 +433,10 @@ extension Martletpb {
     public var failingTasks: [String] = []
     /// The member's account of live data and history; absent in releases up to 0.6.0.
     public var space: Martletpb.SpaceReport? = nil
+    /// Whether the member serves clients, and its recent timings; absent in releases up to 0.6.0.
+    public var progress: Martletpb.ProgressReport? = nil
+    /// The latest warnings and errors in the member's log, the most recent last.
+    public var recentWarnings: [Martletpb.LoggedWarning] = []
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -467,7 +480,9 @@ extension Martletpb {
       recentCrashes: UInt64 = 0,
       handshakeFailures: [Martletpb.HandshakeFailure] = [],
       failingTasks: [String] = [],
-      space: Martletpb.SpaceReport? = nil
+      space: Martletpb.SpaceReport? = nil,
+      progress: Martletpb.ProgressReport? = nil,
+      recentWarnings: [Martletpb.LoggedWarning] = []
     ) {
       self.leaderID = leaderID
       self.raftTerm = raftTerm
@@ -510,6 +525,8 @@ extension Martletpb {
       self.handshakeFailures = handshakeFailures
       self.failingTasks = failingTasks
       self.space = space
+      self.progress = progress
+      self.recentWarnings = recentWarnings
     }
 
     public init() {}
@@ -536,7 +553,7 @@ extension Martletpb.MemberReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(153)
+      martlet_message_at(155)
     }
 
     /// The ID of the leader known to the member; 0 for none.
@@ -705,6 +722,17 @@ extension Martletpb.MemberReport {
       guard let pointer = raw.pointee.space else { return nil }
       return Martletpb.SpaceReport.View(raw: pointer)
     }
+
+    /// Whether the member serves clients, and its recent timings; absent in releases up to 0.6.0.
+    @inlinable public var progress: Martletpb.ProgressReport.View? {
+      guard let pointer = raw.pointee.progress else { return nil }
+      return Martletpb.ProgressReport.View(raw: pointer)
+    }
+
+    /// The latest warnings and errors in the member's log, the most recent last.
+    @inlinable public var recentWarnings: RepeatedView<Martletpb.LoggedWarning.View> {
+      RepeatedView(base: UnsafeRawPointer(raw.pointee.recent_warnings), count: raw.pointee.n_recent_warnings)
+    }
   }
 }
 
@@ -751,6 +779,8 @@ extension Martletpb.MemberReport: WireMessage {
     handshakeFailures = view.handshakeFailures.map { Martletpb.HandshakeFailure($0) }
     failingTasks = view.failingTasks.map { String(decoding: $0, as: UTF8.self) }
     space = view.space.map { Martletpb.SpaceReport($0) }
+    progress = view.progress.map { Martletpb.ProgressReport($0) }
+    recentWarnings = view.recentWarnings.map { Martletpb.LoggedWarning($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__MemberReport> {
@@ -806,6 +836,384 @@ extension Martletpb.MemberReport: WireMessage {
     raw.pointee.n_failing_tasks = failingTasks.count
     raw.pointee.failing_tasks = arena.copy(failingTasks)
     if let space { raw.pointee.space = space.build(in: arena) }
+    if let progress { raw.pointee.progress = progress.build(in: arena) }
+    raw.pointee.n_recent_warnings = recentWarnings.count
+    raw.pointee.recent_warnings = arena.copy(recentWarnings)
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// Whether a member keeps up with its cluster, and what may have made it slow within the last minute.
+  public struct ProgressReport: MartletProto.Message {
+    /// `ready`, `electing`, `leaderless`, `lagging`, `starting`, `stopping` or `damaged`. More may be added.
+    public var readiness: String = ""
+    /// Whether the member has just completed a linearizable read.
+    public var hasRead: Bool = false
+    /// The syncs of the log. They are slow from 100 ms on.
+    public var syncs: Martletpb.Timings? = nil
+    /// How late a periodic timer has run. It is slow from 40 ms on.
+    public var schedulingDelays: Martletpb.Timings? = nil
+    /// The number of writes and linearizable reads that have timed out at the member.
+    public var timeouts: UInt64 = 0
+    /// The member's connections to its peers.
+    public var links: [Martletpb.LinkReport] = []
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      readiness: String = "",
+      hasRead: Bool = false,
+      syncs: Martletpb.Timings? = nil,
+      schedulingDelays: Martletpb.Timings? = nil,
+      timeouts: UInt64 = 0,
+      links: [Martletpb.LinkReport] = []
+    ) {
+      self.readiness = readiness
+      self.hasRead = hasRead
+      self.syncs = syncs
+      self.schedulingDelays = schedulingDelays
+      self.timeouts = timeouts
+      self.links = links
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.ProgressReport" }
+  }
+}
+
+extension Martletpb.ProgressReport {
+  /// A decoded `martletpb.ProgressReport` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__ProgressReport>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__ProgressReport>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(166)
+    }
+
+    /// `ready`, `electing`, `leaderless`, `lagging`, `starting`, `stopping` or `damaged`. More may be added.
+    @inlinable public var readiness: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.readiness.data, count: raw.pointee.readiness.len) }
+
+    /// Whether the member has just completed a linearizable read.
+    @inlinable public var hasRead: Bool { raw.pointee.has_read != 0 }
+
+    /// The syncs of the log. They are slow from 100 ms on.
+    @inlinable public var syncs: Martletpb.Timings.View? {
+      guard let pointer = raw.pointee.syncs else { return nil }
+      return Martletpb.Timings.View(raw: pointer)
+    }
+
+    /// How late a periodic timer has run. It is slow from 40 ms on.
+    @inlinable public var schedulingDelays: Martletpb.Timings.View? {
+      guard let pointer = raw.pointee.scheduling_delays else { return nil }
+      return Martletpb.Timings.View(raw: pointer)
+    }
+
+    /// The number of writes and linearizable reads that have timed out at the member.
+    @inlinable public var timeouts: UInt64 { raw.pointee.timeouts }
+
+    /// The member's connections to its peers.
+    @inlinable public var links: RepeatedView<Martletpb.LinkReport.View> {
+      RepeatedView(base: UnsafeRawPointer(raw.pointee.links), count: raw.pointee.n_links)
+    }
+  }
+}
+
+extension Martletpb.ProgressReport: WireMessage {
+  package init(_ view: View) {
+    readiness = String(decoding: view.readiness, as: UTF8.self)
+    hasRead = view.hasRead
+    syncs = view.syncs.map { Martletpb.Timings($0) }
+    schedulingDelays = view.schedulingDelays.map { Martletpb.Timings($0) }
+    timeouts = view.timeouts
+    links = view.links.map { Martletpb.LinkReport($0) }
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__ProgressReport> {
+    let raw = arena.make(View.self)
+    raw.pointee.readiness = arena.copy(readiness)
+    raw.pointee.has_read = hasRead ? 1 : 0
+    if let syncs { raw.pointee.syncs = syncs.build(in: arena) }
+    if let schedulingDelays { raw.pointee.scheduling_delays = schedulingDelays.build(in: arena) }
+    raw.pointee.timeouts = timeouts
+    raw.pointee.n_links = links.count
+    raw.pointee.links = arena.copy(links)
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// A member's connection to one peer.
+  public struct LinkReport: MartletProto.Message {
+    /// The ID of the peer.
+    public var memberID: UInt64 = 0
+    /// The round trips of short calls within the last minute. They are slow from 200 ms on.
+    public var roundTrips: Martletpb.Timings? = nil
+    /// Why the member cannot connect to the peer; empty while it is connected.
+    public var failure: String = ""
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      memberID: UInt64 = 0,
+      roundTrips: Martletpb.Timings? = nil,
+      failure: String = ""
+    ) {
+      self.memberID = memberID
+      self.roundTrips = roundTrips
+      self.failure = failure
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.LinkReport" }
+  }
+}
+
+extension Martletpb.LinkReport {
+  /// A decoded `martletpb.LinkReport` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__LinkReport>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__LinkReport>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(139)
+    }
+
+    /// The ID of the peer.
+    @inlinable public var memberID: UInt64 { raw.pointee.member_id }
+
+    /// The round trips of short calls within the last minute. They are slow from 200 ms on.
+    @inlinable public var roundTrips: Martletpb.Timings.View? {
+      guard let pointer = raw.pointee.round_trips else { return nil }
+      return Martletpb.Timings.View(raw: pointer)
+    }
+
+    /// Why the member cannot connect to the peer; empty while it is connected.
+    @inlinable public var failure: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.failure.data, count: raw.pointee.failure.len) }
+  }
+}
+
+extension Martletpb.LinkReport: WireMessage {
+  package init(_ view: View) {
+    memberID = view.memberID
+    roundTrips = view.roundTrips.map { Martletpb.Timings($0) }
+    failure = String(decoding: view.failure, as: UTF8.self)
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__LinkReport> {
+    let raw = arena.make(View.self)
+    raw.pointee.member_id = memberID
+    if let roundTrips { raw.pointee.round_trips = roundTrips.build(in: arena) }
+    raw.pointee.failure = arena.copy(failure)
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// A summary of measured durations.
+  public struct Timings: MartletProto.Message {
+    /// The number of measurements.
+    public var count: UInt64 = 0
+    /// Their sum.
+    public var totalMicroseconds: UInt64 = 0
+    /// The longest one.
+    public var maxMicroseconds: UInt64 = 0
+    /// The number of those that were slow.
+    public var slowCount: UInt64 = 0
+    /// The sum of those that were slow.
+    public var slowMicroseconds: UInt64 = 0
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      count: UInt64 = 0,
+      totalMicroseconds: UInt64 = 0,
+      maxMicroseconds: UInt64 = 0,
+      slowCount: UInt64 = 0,
+      slowMicroseconds: UInt64 = 0
+    ) {
+      self.count = count
+      self.totalMicroseconds = totalMicroseconds
+      self.maxMicroseconds = maxMicroseconds
+      self.slowCount = slowCount
+      self.slowMicroseconds = slowMicroseconds
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.Timings" }
+  }
+}
+
+extension Martletpb.Timings {
+  /// A decoded `martletpb.Timings` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__Timings>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__Timings>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(200)
+    }
+
+    /// The number of measurements.
+    @inlinable public var count: UInt64 { raw.pointee.count }
+
+    /// Their sum.
+    @inlinable public var totalMicroseconds: UInt64 { raw.pointee.total_microseconds }
+
+    /// The longest one.
+    @inlinable public var maxMicroseconds: UInt64 { raw.pointee.max_microseconds }
+
+    /// The number of those that were slow.
+    @inlinable public var slowCount: UInt64 { raw.pointee.slow_count }
+
+    /// The sum of those that were slow.
+    @inlinable public var slowMicroseconds: UInt64 { raw.pointee.slow_microseconds }
+  }
+}
+
+extension Martletpb.Timings: WireMessage {
+  package init(_ view: View) {
+    count = view.count
+    totalMicroseconds = view.totalMicroseconds
+    maxMicroseconds = view.maxMicroseconds
+    slowCount = view.slowCount
+    slowMicroseconds = view.slowMicroseconds
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__Timings> {
+    let raw = arena.make(View.self)
+    raw.pointee.count = count
+    raw.pointee.total_microseconds = totalMicroseconds
+    raw.pointee.max_microseconds = maxMicroseconds
+    raw.pointee.slow_count = slowCount
+    raw.pointee.slow_microseconds = slowMicroseconds
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// The log lines with one message. Their fields are omitted, because they may contain keys.
+  public struct LoggedWarning: MartletProto.Message {
+    /// The message of the lines.
+    public var message: String = ""
+    /// The level of the lines, such as `warn`.
+    public var level: String = ""
+    /// The time of the first line, in milliseconds since 1970.
+    public var firstTime: Int64 = 0
+    /// The time of the last line, in milliseconds since 1970.
+    public var lastTime: Int64 = 0
+    /// The number of lines.
+    public var count: UInt64 = 0
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      message: String = "",
+      level: String = "",
+      firstTime: Int64 = 0,
+      lastTime: Int64 = 0,
+      count: UInt64 = 0
+    ) {
+      self.message = message
+      self.level = level
+      self.firstTime = firstTime
+      self.lastTime = lastTime
+      self.count = count
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.LoggedWarning" }
+  }
+}
+
+extension Martletpb.LoggedWarning {
+  /// A decoded `martletpb.LoggedWarning` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__LoggedWarning>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__LoggedWarning>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(150)
+    }
+
+    /// The message of the lines.
+    @inlinable public var message: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.message.data, count: raw.pointee.message.len) }
+
+    /// The level of the lines, such as `warn`.
+    @inlinable public var level: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.level.data, count: raw.pointee.level.len) }
+
+    /// The time of the first line, in milliseconds since 1970.
+    @inlinable public var firstTime: Int64 { raw.pointee.first_time }
+
+    /// The time of the last line, in milliseconds since 1970.
+    @inlinable public var lastTime: Int64 { raw.pointee.last_time }
+
+    /// The number of lines.
+    @inlinable public var count: UInt64 { raw.pointee.count }
+  }
+}
+
+extension Martletpb.LoggedWarning: WireMessage {
+  package init(_ view: View) {
+    message = String(decoding: view.message, as: UTF8.self)
+    level = String(decoding: view.level, as: UTF8.self)
+    firstTime = view.firstTime
+    lastTime = view.lastTime
+    count = view.count
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__LoggedWarning> {
+    let raw = arena.make(View.self)
+    raw.pointee.message = arena.copy(message)
+    raw.pointee.level = arena.copy(level)
+    raw.pointee.first_time = firstTime
+    raw.pointee.last_time = lastTime
+    raw.pointee.count = count
     return raw
   }
 }
@@ -871,7 +1279,7 @@ extension Martletpb.SpaceReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SpaceReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(192)
+      martlet_message_at(195)
     }
 
     /// The space of the current keys and values.
@@ -994,7 +1402,7 @@ extension Martletpb.MemoryReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemoryReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(157)
+      martlet_message_at(159)
     }
 
     /// The limit of the process's cgroup, or else the machine's memory; 0 if unknown.
@@ -1170,7 +1578,7 @@ extension Martletpb.OperationReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__OperationReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(161)
+      martlet_message_at(163)
     }
 
     /// The kind of operation, such as `defragmentation`.
@@ -1249,7 +1657,7 @@ extension Martletpb.SafeguardsReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardsReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(178)
+      martlet_message_at(181)
     }
 
     /// The safeguards in effect, whether set by a flag or by a cluster setting.
@@ -1343,7 +1751,7 @@ extension Martletpb.SafeguardFlag {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardFlag>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(177)
+      martlet_message_at(180)
     }
 
     /// The flag's name without leading dashes, such as `audit-log`.
@@ -1521,7 +1929,7 @@ extension Martletpb.MemberCopy {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberCopy>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(149)
+      martlet_message_at(151)
     }
 
     /// The ID that both processes use.
@@ -1611,7 +2019,7 @@ extension Martletpb.MismatchReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MismatchReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(158)
+      martlet_message_at(160)
     }
 
     /// The members that were compared. Those of one group have the same data.
@@ -1705,7 +2113,7 @@ extension Martletpb.MemberGroup {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberGroup>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(152)
+      martlet_message_at(154)
     }
 
     /// The IDs of the members in the group.
@@ -1848,7 +2256,7 @@ extension Martletpb.SetAsideReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetAsideReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(181)
+      martlet_message_at(184)
     }
 
     /// The name that `martletutl set-aside list` prints.

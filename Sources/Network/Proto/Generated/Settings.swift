@@ -57,7 +57,7 @@ extension Martletpb.Setting {
     @inlinable public init(raw: UnsafePointer<Martletpb__Setting>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(188)
+      martlet_message_at(191)
     }
 
     /// The name of the setting's flag without leading dashes, such as `quota-backend-bytes`.
@@ -146,7 +146,7 @@ extension Martletpb.SetSettingRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetSettingRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(186)
+      martlet_message_at(189)
     }
 
     /// The name of the setting's flag without leading dashes, such as `quota-backend-bytes`.
@@ -226,7 +226,7 @@ extension Martletpb.SetSettingResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetSettingResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(187)
+      martlet_message_at(190)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -289,7 +289,7 @@ extension Martletpb.ListSettingsRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListSettingsRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(143)
+      martlet_message_at(144)
     }
   }
 }
@@ -356,7 +356,7 @@ extension Martletpb.ListSettingsResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListSettingsResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(144)
+      martlet_message_at(145)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -457,7 +457,7 @@ extension Martletpb.MemberSettings {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberSettings>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(154)
+      martlet_message_at(156)
     }
 
     /// The member's ID.

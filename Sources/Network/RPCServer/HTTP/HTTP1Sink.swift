@@ -75,8 +75,9 @@ struct HTTP1Sink: HTTPSink {
     body: [UInt8]?,
     closes: Bool = false
   ) -> EventLoopFuture<Void> {
-    let keepAlive = head.keepsAlive && !closes && (body != nil || isChunked)
-    var fields = headers
+    var fields = headers.filter { $0 != HTTPResponse.closing }
+    let isLast: Bool = closes || fields.count < headers.count
+    let keepAlive = head.keepsAlive && !isLast && (body != nil || isChunked)
     fields.append(("date", HTTP1Writer.date()))
     if body == nil, isChunked { fields.append(("transfer-encoding", "chunked")) }
     if !keepAlive {

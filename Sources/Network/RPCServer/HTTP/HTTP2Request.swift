@@ -171,7 +171,9 @@ struct HTTP2Sink: HTTPSink {
     guard let (slot, stream, connection) = target, let http2 = connection.http2 else {
       return false
     }
-    let block = HeaderBlock([(name: ":status", value: String(status))] + headers)
+    // HTTP/2 forbids that header.
+    let fields = headers.filter { $0 != HTTPResponse.closing }
+    let block = HeaderBlock([(name: ":status", value: String(status))] + fields)
     slot.sentHeaders = true
     guard let body else {
       http2.sendHeaders(stream, block, endStream: false)

@@ -65,6 +65,9 @@ package struct HTTPResponse: Sendable {
     case tunnel(HTTPTunnel)
   }
 
+  /// With this header, a response in one piece is the last of its HTTP/1 connection.
+  package static let closing: (name: String, value: String) = ("connection", "close")
+
   package var status: Int
   /// Names in lower case. `content-length` is added by the server.
   package var headers: [(name: String, value: String)]

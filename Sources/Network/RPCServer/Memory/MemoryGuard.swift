@@ -44,6 +44,13 @@ package final class MemoryGuard: Sendable {
     return true
   }
 
+  /// Whether the process has at most this much anonymous memory, if necessary after a release of its free memory.
+  package func usesAtMost(_ bytes: Int) -> Bool {
+    if anonymousBytes() <= bytes { return true }
+    releaseFreeMemory()
+    return anonymousBytes() <= bytes
+  }
+
   /// Does nothing soon after the last time.
   func releaseFreeMemory() {
     nextRelease.withLock { next in

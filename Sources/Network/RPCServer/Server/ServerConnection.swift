@@ -20,6 +20,8 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
   let identity: PeerIdentity?
   let listener: ListenerRole
   let relayed = RelayedBytes()
+  /// In nanoseconds of the loop's clock.
+  let openingTime: UInt64 = NIODeadline.now().uptimeNanoseconds
   /// Nil when the client has an identity, or needs none.
   let restriction: AnonymousAccess?
   /// The longest request message, decompressed.

@@ -67,7 +67,31 @@ groups:
         annotations:
           summary: "The 99th percentile of log syncs on {{ $labels.instance }} is {{ humanizeDuration $value }}."
           description: Slow syncs delay writes and cause leader changes. Give the log a faster or a dedicated disk.
-          runbook: troubleshooting.md#slow-requests
+          runbook: problem-reference.md#disk-slow
+      - alert: MartletSlowNetwork
+        expr: histogram_quantile(0.85, rate(etcd_network_peer_round_trip_time_seconds_bucket[5m])) > 0.2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Many round trips from {{ $labels.instance }} to member {{ $labels.To }} take {{ humanizeDuration $value }} or more."
+          description: Check the network between them for delay, loss and saturation.
+          runbook: problem-reference.md#network-slow
+      - alert: MartletProcessStarved
+        expr: martlet_scheduling_delay_seconds > 0.02
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The timers of {{ $labels.instance }} run {{ humanizeDuration $value }} late on average."
+          description: Raise its CPU limit, or remove other load from its machine. Check for swapping.
+          runbook: problem-reference.md#process-starved
+      - alert: MartletMemberBehind
+        expr: martlet_lagging == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not keep up, and sends its clients to the other members."
+          description: "`martletctl status` shows the cause. Stop no other member meanwhile."
+          runbook: problem-reference.md#member-behind
       # Every process has these two metrics; the last one selects Martlet.
       - alert: MartletFileDescriptorsLow
         expr: process_open_fds / process_max_fds > 0.8 and martlet_feature_level

@@ -12,7 +12,7 @@ enum Confirmation {
       return "standard input is not a terminal; use --yes to confirm"
     }
     Streams.write(Array("\(question) [y/N] ".utf8), to: STDERR_FILENO)
-    let answer = await Blocking.run { readLine() }
+    let answer = await BlockingWork.runToEnd(name: "martlet-input") { readLine() }
     if answer == nil { Streams.warn("") }
     let word = answer?.lowercased().filter { !$0.isWhitespace }
     return word == "y" || word == "yes" ? nil : "\(subject) was not confirmed"

@@ -146,9 +146,8 @@ extension WatchGroup {
       guard watcher.source === watch else { continue }
       var body = all
       if watcher.next > first {
-        let rest = zip(events, positions).filter { $1 >= watcher.next }.map(\.0)
-        guard !rest.isEmpty else { continue }
-        body = SharedBytes(encoding: Etcdserverpb.WatchResponse(events: rest))
+        guard let seen = positions.firstIndex(where: { $0 >= watcher.next }) else { continue }
+        body = Self.dropEvents(seen, of: all)
       }
       let call = watcher.stream.call
       // A watch is suspended only before an event. The server reports no progress while a watch begins in the future.
@@ -168,6 +167,17 @@ extension WatchGroup {
     }
     watch.next = max(watch.next, next)
     settle(watch, serverRevision: header?.revision ?? 0)
+  }
+
+  /// The rest of an encoded response that has only events. It shares their memory, because many watchers may resume within it.
+  private static func dropEvents(_ count: Int, of response: SharedBytes) -> SharedBytes {
+    let start: Int = response.withUnsafeBytes { bytes in
+      var scanner = WireScanner(bytes)
+      var end: Int = 0
+      for _ in 0..<count { end = (try? scanner.next())?.range.upperBound ?? end }
+      return end
+    }
+    return response.suffix(from: start)
   }
 
   /// The positions of events, the first of which comes at `start` or later.

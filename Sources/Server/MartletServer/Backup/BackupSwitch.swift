@@ -106,7 +106,7 @@ final class BackupSwitch: Sendable {
     guard context.status.backupRecord != nil, context.status.role.mayPropose else { return }
     let (closer, wakeups) = (HistoryCloser(ArchivedMember(member, context, own)), Mailbox<Void>())
     let job = Task {
-      await WorkerThread.run(name: "martlet-close", closing: wakeups) {
+      await BlockingWork.runJob(name: "martlet-close", closing: wakeups) {
         closer.run(settingsVersion: version, wakeups)
       }
     }

@@ -3,6 +3,7 @@ import MartletMember
 import MartletMembership
 import MartletRPC
 import MartletRPCServer
+import MartletReplica
 import MartletServices
 import MartletV2Keys
 import Synchronization
@@ -67,7 +68,7 @@ final class ClientPort: HTTPHandler {
 
   func respondAtOnce(to request: HTTPRequest, _ send: @escaping (HTTPResponse?) -> Void) {
     guard let v2 = v2.withLock({ $0 }), !endpoints.member.servesReportsOnly,
-      standbyRefusal(ofV2: request) == nil
+      !endpoints.member.status.progress.isLagging, standbyRefusal(ofV2: request) == nil
     else {
       return send(nil)
     }
@@ -88,10 +89,22 @@ final class ClientPort: HTTPHandler {
   }
 
   func respond(to request: HTTPRequest) async -> HTTPResponse {
+    var response: HTTPResponse = await route(request)
+    // Behind a gateway or a load balancer, the client's next connection may lead to another member.
+    if response.status >= 500, endpoints.member.readiness == .lagging {
+      response.headers.append(HTTPResponse.closing)
+    }
+    return response
+  }
+
+  private func route(_ request: HTTPRequest) async -> HTTPResponse {
     let path = Self.present(request.decodedPath)
     if path.hasPrefix(V2API.pathPrefix), let v2 = v2.withLock({ $0 }) {
       guard !endpoints.member.servesReportsOnly else {
         return HTTPResponse(status: 503, text: "the member is not ready\n")
+      }
+      if endpoints.member.status.progress.isLagging, V2API.isWatch(request) {
+        return HTTPResponse(status: 503, text: "the member does not keep up with its cluster\n")
       }
       if let refusal = standbyRefusal(ofV2: request) { return refusal }
       // The v2 API decodes percent-escapes itself, so it gets the original path.

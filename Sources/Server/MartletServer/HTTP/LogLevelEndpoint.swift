@@ -2,14 +2,16 @@ import Logging
 import MartletConfiguration
 import MartletRPC
 import MartletRPCServer
+import MartletServices
 import MartletTelemetry
 import MartletYAML
 
 /// /config/local/log, as in etcd 3.4: PUT `{"Level":"DEBUG"}` sets the level of the log while the
-/// member runs, and GET returns it.
+/// member runs, and GET returns it. Unlike in etcd, a change requires the root role while authentication is enabled.
 struct LogLevelEndpoint: Sendable {
   let control: LogLevelControl
-  let logger: Logger
+  let member: MemberContext
+  private var logger: Logger { member.logger }
 
   /// The longest body that is accepted.
   static let bodyBytesMax = 4096
@@ -20,6 +22,10 @@ struct LogLevelEndpoint: Sendable {
       let level = LogSettings.name(of: control.level).uppercased()
       return json(200, #"{"Level":"\#(level)"}"#)
     case "PUT":
+      let (token, name) = (request.header("authorization"), request.identity?.userName)
+      guard member.isRoot(token: token, commonName: name) else {
+        return json(403, #"{"message":"etcdserver: permission denied"}"#)
+      }
       return set(request.body)
     default:
       return HTTPResponse(

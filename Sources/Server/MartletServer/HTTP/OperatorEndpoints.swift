@@ -13,6 +13,7 @@ import MartletStandby
 struct OperatorEndpoints: HTTPHandler {
   let member: LocalMember
   let standby: Standby?
+  let read: LivenessRead
   let space: SpaceMonitor
   let metrics: MetricsPage
   /// None when the program that embeds the member controls the log's level.
@@ -22,7 +23,13 @@ struct OperatorEndpoints: HTTPHandler {
     if let logLevel, request.path == "/config/local/log" { return logLevel.respond(to: request) }
     let query = HTTPQuery(request.query)
     let parts = request.path.split(separator: "/", omittingEmptySubsequences: true).map(String.init)
-    let probes = Probes(member: member, standby: standby, space: space, metrics: metrics.recorded)
+    let probes = Probes(
+      member: member,
+      standby: standby,
+      read: read,
+      space: space,
+      metrics: metrics.recorded
+    )
     switch parts.first {
     case "health" where parts.count == 1:
       guard isReading(request) else { return Self.notAllowed }

@@ -10,6 +10,7 @@ import MartletTelemetry
 struct Probes {
   let member: LocalMember
   let standby: Standby?
+  let read: LivenessRead
   let space: SpaceMonitor
   let metrics: MemberMetrics
 
@@ -50,7 +51,7 @@ struct Probes {
     let isLocal = isSerializable || standby != nil
     guard isLocal || member.status.hasLeader else { return "RAFT NO LEADER" }
     let check: Check = isLocal ? .serializableRead : .linearizableRead
-    return await check.failure(of: member, standby).map { "RANGE ERROR:\($0)" }
+    return await failure(of: check).map { "RANGE ERROR:\($0)" }
   }
 
   /// The first raised alarm that is not excluded, by its name in etcd.
@@ -92,9 +93,31 @@ struct Probes {
   /// A member under repair is alive, because a restart would only delay the repair, but it is not ready.
   private func failure(_ check: Check, of kind: Kind) async -> String? {
     guard member.status.integrity.isWithheld, check != .nonLearner else {
-      return await check.failure(of: member, standby)
+      return await failure(of: check)
     }
     return kind == .livez ? nil : "the member is being repaired"
+  }
+
+  /// Why the check fails now, or nil when it passes.
+  private func failure(of check: Check) async -> String? {
+    switch check {
+    case .dataCorruption:
+      let hasDiverged = member.status.integrity.divergence != nil
+      return hasDiverged || member.status.alarms.hasCorruption ? "alarm activated: CORRUPT" : nil
+    case .serializableRead:
+      return await read.failure()?.description
+    case .linearizableRead:
+      let failure: RequestError? = await member.linearizableReadFailure()
+      if failure == .lagging { return "the member does not keep up with its cluster" }
+      return failure?.description
+        ?? (member.readiness.servesClients ? nil : "the member is not ready")
+    case .nonLearner:
+      return member.status.isLearner ? "not supported for learner" : nil
+    case .following:
+      // Probes need no authentication, so they do not reveal the cause with its URL.
+      guard standby?.isServable == true else { return "the standby has no data yet" }
+      return standby?.failure == nil ? nil : "the standby cannot follow its backup"
+    }
   }
 
   private func json(_ status: Int, _ text: String) -> HTTPResponse {
@@ -109,27 +132,4 @@ enum Check: String {
   case linearizableRead = "linearizable_read"
   case nonLearner = "non_learner"
   case following
-
-  /// Why the check fails now, or nil when it passes.
-  func failure(of member: LocalMember, _ standby: Standby?) async -> String? {
-    switch self {
-    case .dataCorruption:
-      let hasDiverged = member.status.integrity.divergence != nil
-      return hasDiverged || member.status.alarms.hasCorruption ? "alarm activated: CORRUPT" : nil
-    case .serializableRead:
-      return member.isStopping ? RequestError.serverStopped.description : nil
-    case .linearizableRead:
-      let timeout = Duration.nanoseconds(Int64(clamping: member.proposalTimeoutNanoseconds))
-      if let failure = await member.linearizableReadFailure(within: timeout) {
-        return failure.description
-      }
-      return member.servesReportsOnly ? "the member is not ready" : nil
-    case .nonLearner:
-      return member.status.isLearner ? "not supported for learner" : nil
-    case .following:
-      // Probes need no authentication, so they do not reveal the cause with its URL.
-      guard standby?.isServable == true else { return "the standby has no data yet" }
-      return standby?.failure == nil ? nil : "the standby cannot follow its backup"
-    }
-  }
 }

@@ -1,13 +1,21 @@
+import MartletBase
 import MartletMember
 import MartletPrometheus
 import MartletProto
 import MartletServices
+import MartletTelemetry
 
-// Metrics of the member's memory, crashes and background tasks.
+// Metrics of the member's progress, memory, crashes and background tasks.
 extension MemberCollector {
   func processFamilies() async -> [MetricFamily] {
     let memory: Martletpb.MemoryReport = await process.memory()
+    let delays: RecentDurations.Summary = member.metrics.recent.schedulingDelays
+    let delaySeconds: Double = Double(delays.totalNanoseconds) / 1e9 / Double(max(delays.count, 1))
     return [
+      .gauge("martlet_lagging", member.status.progress.isLagging)
+        .help("Whether this member is behind the others, and sends its clients to them (1 or 0)."),
+      .gauge("martlet_scheduling_delay_seconds", delaySeconds)
+        .help("Mean lateness of a periodic timer within the last minute, in seconds."),
       .gauge("martlet_memory_limit_bytes", memory.limitBytes)
         .help("Memory limit of the cgroup or the machine at the start, in bytes; 0 if unknown."),
       .gauge("martlet_memory_anonymous_bytes", memory.anonymousBytes)

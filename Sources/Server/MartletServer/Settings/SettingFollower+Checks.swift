@@ -43,11 +43,11 @@ extension SettingFollower {
     switch setting {
     case .backupURL:
       let record: Martletpb.BackupRecord? = context.status.backupRecord
-      try await calls.run(about: source.backupURL, within: Self.checkTimeout) { [own] in
+      try await open(source.backupURL, within: Self.checkTimeout) { [own] in
         try candidate.openBackupTarget(own)?.probe(after: record)
       }
     case .auditLog:
-      try await calls.run(about: source.auditLog, within: Self.checkTimeout) { [context] in
+      try await open(source.auditLog, within: Self.checkTimeout) { [context] in
         _ = try candidate.openAuditLog(logger: context.logger)
       }
     case .quotaBackendBytes:

@@ -37,7 +37,7 @@ final class SettingFollower: MemberSettingSource {
   let own: ResolvedConfiguration
   let context: MemberContext
   let backup: BackupSwitch
-  let calls = BlockingCalls()
+  private let work = BlockingWork()
   private let loops: LoopTable
   /// Whether the log had changes of settings at the start that the store lacked.
   private let replaysSettings: Bool
@@ -126,7 +126,7 @@ final class SettingFollower: MemberSettingSource {
     } and: {
       do {
         try await backup.follow(decided, version: input.table.version, keepsLog: !isReady) {
-          try await calls.run(about: $0, within: Self.openTimeout, $1)
+          try await open($0, within: Self.openTimeout, $1)
         }
       } catch {
         result.note("\(error)", of: .backupURL, using: "")
@@ -146,6 +146,19 @@ final class SettingFollower: MemberSettingSource {
     return hasSucceeded
   }
 
+  /// Opens or tries a file or a target, which may hang.
+  func open<Value: Sendable>(
+    _ subject: String,
+    within timeout: Duration,
+    _ body: @escaping @Sendable () throws -> Value
+  ) async throws(ConfigurationError) -> Value {
+    do {
+      return try await work.run(name: "martlet-setting", about: subject, within: timeout, body)
+    } catch {
+      throw ConfigurationError.invalid("\(error)").aboutSetting
+    }
+  }
+
   /// Returns why the new log cannot be opened. The previous one then continues.
   private func followAudit(_ decided: EffectiveSettings, _ table: SettingTable) async -> String? {
     let (wanted, old) = (AuditSettings(decided.configuration), context.audit)
@@ -153,7 +166,7 @@ final class SettingFollower: MemberSettingSource {
     var new: AuditLog?
     do {
       if let wanted {
-        new = try await calls.run(about: wanted.path, within: Self.openTimeout) { [context] in
+        new = try await open(wanted.path, within: Self.openTimeout) { [context] in
           try decided.openAuditLog(logger: context.logger)
         }
       }

@@ -34,6 +34,8 @@ struct V2MemberHost: V2Host {
 
   var isUnderRepair: Bool { member.status.integrity.isWithheld }
 
+  var isLagging: Bool { member.status.progress.isLagging }
+
   var raftPosition: (index: UInt64, term: UInt64) {
     let status = member.status.current
     return (status.applied.rawValue, status.term.rawValue)
@@ -58,7 +60,7 @@ struct V2MemberHost: V2Host {
   }
 
   func waitUntilUpToDate() async -> Bool {
-    guard member.status.hasLeader else { return false }
+    guard member.status.hasLeader, !isLagging else { return false }
     return await member.local.waitUntilUpToDate()
   }
 

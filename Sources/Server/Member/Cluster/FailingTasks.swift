@@ -16,20 +16,31 @@ package final class FailingTasks: Sendable {
   private static let period: Duration = .seconds(30)
 
   private let logger: Logger
+  private let firstLevel: Logger.Level
   private let failures = Mutex<[String: Failure]>([:])
 
-  package init(_ logger: Logger) {
+  /// `firstLevel` is that of a failure that does not last yet.
+  package init(_ logger: Logger, firstLevel: Logger.Level = .info) {
     self.logger = logger
+    self.firstLevel = firstLevel
   }
 
-  /// `task` is a constant, such as `recording the authorities`.
-  package func attempt(_ task: String, _ body: () async throws -> Void) async {
+  /// `task` is a constant, such as `recording the authorities`. Returns whether it has succeeded.
+  @discardableResult
+  package func attempt(_ task: String, _ body: () async throws -> Void) async -> Bool {
     do {
       try await body()
       note(task, nil)
+      return true
     } catch {
       if !Task.isCancelled { note(task, "\(error)") }
+      return false
     }
+  }
+
+  /// Why the task's last attempt has failed; nil if it has not.
+  package func cause(of task: String) -> String? {
+    failures.withLock { $0[task]?.cause }
   }
 
   /// Takes the result of an attempt: the cause of its failure, or nil.
@@ -41,7 +52,7 @@ package final class FailingTasks: Sendable {
         failure.cause != previous?.cause || failure.isLasting != previous?.isLasting
       else { return }
       logger.log(
-        level: failure.isLasting ? .warning : .info,
+        level: failure.isLasting ? .warning : firstLevel,
         "a background task failed",
         metadata: ["task": "\(task)", "cause": "\(failure.cause)"]
       )

@@ -32,6 +32,7 @@ package final class LocalMember: Sendable {
   package let proposalTimeoutNanoseconds: UInt64
   /// Judges the comparisons of the members' data that this member makes.
   let arbiter = Mutex(HashArbiter())
+  private let started = Atomic<Bool>(false)
   private let stopping = Atomic<Bool>(false)
   private let reportsOnly = Atomic<Bool>(false)
 
@@ -59,6 +60,14 @@ package final class LocalMember: Sendable {
 
   /// The other members of the cluster, including learners.
   package var others: [MemberID] { status.memberList.members.map(\.id).filter { $0 != memberID } }
+
+  /// Whether the member has caught up and opened its client port.
+  var hasStarted: Bool { started.load(ordering: .acquiring) }
+
+  package func didStart() {
+    servesReportsOnly = false
+    started.store(true, ordering: .releasing)
+  }
 
   /// Whether the member is shutting down. The health checks report this before it stops serving.
   package var isStopping: Bool { stopping.load(ordering: .acquiring) }
@@ -102,7 +111,7 @@ package final class LocalMember: Sendable {
   }
 
   /// Suspends until this member has applied everything that any member had acknowledged before the call. Returns
-  /// false when no quorum confirms that in time, or when the task is cancelled.
+  /// false when that takes longer than a proposal may, or when the task is cancelled.
   package func waitUntilUpToDate() async -> Bool {
     await confirm { .whenUpToDate($0) }
   }
@@ -119,26 +128,8 @@ package final class LocalMember: Sendable {
     guard status.role.canConfirmReads else { return false }
     let result = OneShot<Bool>()
     guard replica.post(input({ result.give($0) })) else { return false }
-    return await withTaskCancellationHandler {
-      await result.wait()
-    } onCancel: {
-      result.give(false)
+    return await withTimeout(.nanoseconds(proposalTimeoutNanoseconds)) {
+      await result.wait(ifCancelled: false)
     }
-  }
-
-  /// Why this member cannot serve a linearizable read now; nil when it can.
-  package func linearizableReadFailure() async -> RequestError? {
-    if isStopping { return .serverStopped }
-    if status.integrity.divergence != nil { return .corrupt }
-    guard status.hasLeader else { return .noLeader }
-    return await waitUntilUpToDate() ? nil : .timeout
-  }
-
-  /// The same, but it also gives up on a member that cannot apply entries, as with a full or hung disk.
-  package func linearizableReadFailure(within timeout: Duration) async -> RequestError? {
-    let read = Task { await linearizableReadFailure() }
-    let timer = Task { if await Task.pause(for: timeout) { read.cancel() } }
-    defer { timer.cancel() }
-    return await read.value
   }
 }

@@ -146,7 +146,7 @@ package final class PlaceKeeper: Sendable {
   /// The background job.
   package func run() async {
     guard state.withLock({ $0.record != nil }) else { return }
-    await WorkerThread.run(name: "martlet-place", closing: wakeUps) { [self] in
+    await BlockingWork.runJob(name: "martlet-place", closing: wakeUps) { [self] in
       var hasFailed = false
       repeat {
         hasFailed = !save(isRetry: hasFailed)

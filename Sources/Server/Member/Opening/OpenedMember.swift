@@ -97,6 +97,9 @@ package struct OpenedMember {
     self.base = base
     let replica = Self.replicaConfiguration(configuration, identity, loopCount: loopCount)
     Self.reportMemoryLimit(source, logger)
+    let opening = Mailbox<Void>()
+    defer { opening.close() }
+    Self.warnOfLowMemory(until: opening, logger)
     var member = try RecoveredMember(
       Self.openLog(in: directory, beside: base, plan, source, replica, logger),
       over: base,
@@ -163,6 +166,20 @@ package struct OpenedMember {
       "--backup-buffer-bytes is reduced to a quarter of the memory limit",
       metadata: ["backup-buffer-bytes": "\(source.effectiveBackupBufferBytes)"]
     )
+  }
+
+  /// A start cannot refuse keys that it has stored. If their index does not fit, the log at least explains the kill.
+  private static func warnOfLowMemory(until opened: Mailbox<Void>, _ logger: Logger) {
+    guard let limit = MemoryBudget.process.limitBytes else { return }
+    try? WorkerThread(name: "martlet-memory") {
+      while Heap.anonymousBytes < limit / 4 * 3 {
+        guard opened.sleep(nanoseconds: 20_000_000) else { return }
+      }
+      logger.warning(
+        "loading the keys has taken three quarters of the memory limit; if the member is killed now, give it more memory",
+        metadata: ["memory-limit-bytes": "\(limit)"]
+      )
+    }.detach()
   }
 
   private static func forceNewCluster(

@@ -98,7 +98,7 @@ package final class RepairBookkeeper: Sendable {
 
   /// The background job.
   package func run() async {
-    await WorkerThread.run(name: "martlet-repair", closing: wakeUps) { [self] in
+    await BlockingWork.runJob(name: "martlet-repair", closing: wakeUps) { [self] in
       var (hasFailed, isBusy) = (false, false)
       repeat {
         hasFailed = !update(logsFailure: !hasFailed)

@@ -61,7 +61,7 @@ package final class Scrubber: Sendable {
   /// The background job.
   package func run(every interval: Duration) async {
     let interval = interval / .seconds(1)
-    await WorkerThread.run(name: "martlet-scrub", closing: wakeUps) { [self] in
+    await BlockingWork.runJob(name: "martlet-scrub", closing: wakeUps) { [self] in
       // The first interval must not begin again at every start.
       save()
       while true {

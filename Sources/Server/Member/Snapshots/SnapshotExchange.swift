@@ -23,11 +23,11 @@ final class SnapshotExchange: Sendable {
     _ metrics: MemberMetrics,
     logger: Logger,
     lacksRoom: @escaping @Sendable () -> Void
-  ) {
+  ) throws {
     SnapshotFiles.removeLeftovers(in: opened.directory.databasePath)
     self.mailbox = mailbox
     self.logger = logger
-    importer = SnapshotImporter(
+    importer = try SnapshotImporter(
       storage: opened.base,
       directory: opened.directory.databasePath,
       clusterID: opened.identity.clusterID,

@@ -46,7 +46,7 @@ package final class SnapshotImporter: Sendable {
     synced: @escaping @Sendable (Int64) -> Void = { _ in },
     lacksRoom: @escaping @Sendable () -> Void = {},
     offer: @escaping Offer
-  ) {
+  ) throws {
     self.storage = storage
     self.disk = disk
     self.directory = directory
@@ -56,7 +56,7 @@ package final class SnapshotImporter: Sendable {
     self.lacksRoom = lacksRoom
     self.offer = offer
     let mailbox = mailbox
-    thread = WorkerThread(name: "martlet-intake") {
+    thread = try WorkerThread(name: "martlet-intake") {
       while let work = mailbox.takeOne() { work() }
     }
   }

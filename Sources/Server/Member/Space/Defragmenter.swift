@@ -29,7 +29,7 @@ package struct Defragmenter: Sendable {
   /// Runs until the task is cancelled, which also cancels a rewrite in progress.
   package func run(quota: StoreQuota) async {
     let wakeUps = Mailbox<Void>()
-    await WorkerThread.run(name: "martlet-space", closing: wakeUps) {
+    await BlockingWork.runJob(name: "martlet-space", closing: wakeUps) {
       var (holes, rewrites) = (DefragmentationPolicy.holes, DefragmentationPolicy())
       var (quotaBytes, repacks): (Int?, DefragmentationPolicy?) = (nil, nil)
       var canPunchHoles = true

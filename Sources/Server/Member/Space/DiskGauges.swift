@@ -2,7 +2,6 @@ package import MartletMemberFiles
 import MartletPrometheus
 package import MartletTelemetry
 import MartletThreads
-import Synchronization
 
 /// Publishes the size and the free space of the file systems of the store and the log. Thread-safe.
 package final class DiskGauges: Sendable {
@@ -12,7 +11,7 @@ package final class DiskGauges: Sendable {
 
   private let directories: [(use: String, path: String)]
   private let registry: MetricsRegistry
-  private let isMeasuring = Atomic<Bool>(false)
+  private let work = BlockingWork()
 
   package init(_ directory: DataDirectory, metrics: MemberMetrics) {
     directories = [("store", directory.databasePath), ("log", directory.logPath)]
@@ -23,15 +22,13 @@ package final class DiskGauges: Sendable {
     ])
   }
 
-  /// Measures periodically until the task is cancelled. The thread is detached, so that a hung disk delays neither a
-  /// scrape nor the shutdown.
+  /// Measures periodically until the task is cancelled. After a failure, the gauges keep their values.
   package func run() async {
     repeat {
-      guard !isMeasuring.exchange(true, ordering: .acquiring) else { continue }
-      WorkerThread(name: "martlet-statvfs") { [self] in
+      try? await work.run(name: "martlet-statvfs", about: "the disk", within: Self.interval) {
+        [self] in
         measure()
-        isMeasuring.store(false, ordering: .releasing)
-      }.detach()
+      }
     } while await Task.pause(for: Self.interval)
   }
 

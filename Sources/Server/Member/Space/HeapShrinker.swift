@@ -13,7 +13,7 @@ package struct HeapShrinker: Sendable {
   /// Runs until the task is cancelled.
   package func run() async {
     let wakeUps = Mailbox<Void>()
-    await WorkerThread.run(name: "martlet-heap", closing: wakeUps) {
+    await BlockingWork.runJob(name: "martlet-heap", closing: wakeUps) {
       var pause: UInt64 = 0
       while wakeUps.sleep(nanoseconds: max(pause, Self.pauseNanoseconds.lowerBound)) {
         let start = Self.threadNanoseconds

@@ -57,7 +57,7 @@ package final class SpaceMonitor: Sendable {
 
   /// Checks the store regularly until the task is cancelled. Call once.
   package func run() async {
-    await WorkerThread.run(name: "martlet-quota", closing: wakeUps) { [self] in
+    await BlockingWork.runJob(name: "martlet-quota", closing: wakeUps) { [self] in
       var warnings = SpaceWarnings()
       var memoryWarnings = SpaceWarnings()
       quota.observeOverflow { [self] in raiseAlarm() }

@@ -37,7 +37,7 @@ package struct StoreConverter: Sendable {
       }
     }
     defer { observer.cancel() }
-    await WorkerThread.run(name: "martlet-convert", closing: wakeUps) {
+    await BlockingWork.runJob(name: "martlet-convert", closing: wakeUps) {
       var retryPause: UInt64 = Self.pauseNanoseconds.lowerBound
       var pause: UInt64
       repeat {

@@ -33,9 +33,9 @@ final class FlushWorker: Sendable {
     metrics: MemberMetrics,
     logger: Logger,
     report: @escaping @Sendable (StoreQueue.Report) -> Void
-  ) {
+  ) throws {
     let mailbox = mailbox
-    thread = WorkerThread(name: "martlet-store") {
+    thread = try WorkerThread(name: "martlet-store") {
       var loop = FlushLoop(
         store: store,
         storage: storage,

@@ -44,10 +44,10 @@ package final class LogWriter: Sendable {
     in directory: DataDirectory,
     metrics: MemberMetrics,
     report: @escaping @Sendable (Report) -> Void
-  ) {
+  ) throws {
     let (mailbox, preparations) = (mailbox, preparations)
     let (segments, reserve) = (log.preparer, SegmentReserve(directory))
-    preparer = WorkerThread(name: "martlet-segment") {
+    let preparer = try WorkerThread(name: "martlet-segment") {
       while preparations.takeOne() != nil { Self.prepare(segments, reserve, preparations, report) }
     }
     let worker = LogWriterWorker(
@@ -58,8 +58,13 @@ package final class LogWriter: Sendable {
       report: report
     )
     self.worker = worker
-    thread = WorkerThread(name: "martlet-log") {
-      worker.run(mailbox)
+    self.preparer = preparer
+    do {
+      thread = try WorkerThread(name: "martlet-log") { worker.run(mailbox) }
+    } catch {
+      preparations.close()
+      preparer.join()
+      throw error
     }
   }
 
@@ -196,6 +201,7 @@ private final class LogWriterWorker: Sendable {
     metrics.logWrites.recordNanoseconds(Int64(clamping: start.nanoseconds(since: begin)))
     metrics.logSyncs.recordNanoseconds(since: start)
     let nanoseconds = MonotonicTime.now.nanoseconds(since: start)
+    metrics.recent.noteSync(nanoseconds: nanoseconds)
     if nanoseconds >= LogWriter.slowSyncNanoseconds { report(.slow(nanoseconds: nanoseconds)) }
     metrics.logBytesWritten.increment(by: Double(bytes))
     if queue.log.needsPreparation { preparations.post(()) }

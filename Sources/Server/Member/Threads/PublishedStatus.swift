@@ -20,6 +20,7 @@ package final class PublishedStatus: Sendable {
   package let auth: PublishedAuth
   package let integrity: IntegrityStatus
   package let role: MemberRole
+  package let progress: PublishedProgress
   /// See `OpenedMember.standbyMembers`.
   private let standbyMembers: MemberTable?
   private let term = Atomic<UInt64>(0)
@@ -31,11 +32,13 @@ package final class PublishedStatus: Sendable {
   private let leaderlessSinceNanoseconds = Atomic<UInt64>(0)
   private let corrupt = Atomic<Bool>(false)
 
-  package init(
+  init(
     _ tables: ReplicatedTables,
     integrity: IntegrityStatus = IntegrityStatus(),
-    standbyMembers: MemberTable? = nil
+    standbyMembers: MemberTable? = nil,
+    electionTimeout: Duration
   ) {
+    progress = PublishedProgress(electionTimeout: electionTimeout)
     self.standbyMembers = standbyMembers
     role = standbyMembers == nil ? .member : .standby
     self.integrity = integrity
@@ -56,8 +59,10 @@ package final class PublishedStatus: Sendable {
 
   package var hasLeader: Bool { leader.load(ordering: .acquiring) }
 
-  /// Whether some calls must be rejected, because there is no leader or this member is a learner.
-  package var restrictsCalls: Bool { callsRestricted.load(ordering: .acquiring) }
+  /// Whether some calls must be rejected, because there is no leader, or this member lags or is a learner.
+  package var restrictsCalls: Bool {
+    callsRestricted.load(ordering: .acquiring) || progress.isLagging
+  }
 
   /// Whether this member is a learner that serves only few calls. False for a read replica.
   package var isLearner: Bool { learner.load(ordering: .acquiring) }
@@ -148,16 +153,8 @@ package final class PublishedStatus: Sendable {
     let waiter = Waiter(isReached: isReached)
     status.withLock { $0.waiters.append(waiter) }
     askWaiters()
-    let timer = Task {
-      try? await Task.sleep(for: patience)
-      waiter.outcome.give(false)
-    }
-    defer { timer.cancel() }
-    return await withTaskCancellationHandler {
-      await waiter.outcome.wait()
-    } onCancel: {
-      waiter.outcome.give(false)
-    }
+    if waiter.outcome.isGiven { return await waiter.outcome.wait() }
+    return await withTimeout(patience) { await waiter.outcome.wait(ifCancelled: false) }
   }
 
   private func askWaiters() {

@@ -27,22 +27,24 @@ package final class ReaderPool: Sendable {
   private static let readAheadsMax = 2
 
   /// There are `threadCount` threads for long jobs, and as many for short ones.
-  package init(store: Store, threadCount: Int, waitingMax: Int) {
+  package init(store: Store, threadCount: Int, waitingMax: Int) throws {
     self.waitingMax = waitingMax
     self.store = store
     let (long, short, cold, waiting) = (long, short, cold, waiting)
-    threads = (0..<2 * threadCount + Self.coldThreadCount).map { number in
-      WorkerThread(name: "martlet-read-\(number)") {
-        let reader = store.makeReader()
-        if number < threadCount {
-          while let job = short.takeOne() { job(reader) }
-        } else if number >= 2 * threadCount {
-          while let job = cold.takeOne() { job(reader) }
-        } else {
-          while let job = long.takeOne() {
-            waiting.count.wrappingSubtract(1, ordering: .relaxed)
-            job(reader)
-          }
+    threads = try WorkerThread.pool(
+      of: 2 * threadCount + Self.coldThreadCount,
+      name: { "martlet-read-\($0)" },
+      stop: { for mailbox in [long, short, cold] { mailbox.close() } }
+    ) { number in
+      let reader = store.makeReader()
+      if number < threadCount {
+        while let job = short.takeOne() { job(reader) }
+      } else if number >= 2 * threadCount {
+        while let job = cold.takeOne() { job(reader) }
+      } else {
+        while let job = long.takeOne() {
+          waiting.count.wrappingSubtract(1, ordering: .relaxed)
+          job(reader)
         }
       }
     }

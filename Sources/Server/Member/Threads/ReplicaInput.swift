@@ -48,6 +48,8 @@ extension ReplicaThread {
     case priority(MemberID, Int?)
     /// See `ReplicaMachine.peerIsDown`.
     case down(MemberID)
+    /// See `ReplicaMachine.isLagging`.
+    case lagging(Bool)
     /// Whether the snapshot that Raft wanted to send to the member was delivered.
     case snapshotSent(MemberID, isDelivered: Bool)
     /// See `ReplicaDriver.whenFlushed`.
@@ -165,7 +167,7 @@ extension ReplicaThread.Input {
     case .flushAll(let completion), .finish(let completion): completion(.failure(.stopped))
     // No caller waits for the result of these.
     case .ownProposals, .agreedVersion, .log, .flusher, .peerMessages,
-      .unreachable, .connected, .offered, .priority, .down, .snapshotSent, .resume, .stop:
+      .unreachable, .connected, .offered, .priority, .down, .lagging, .snapshotSent, .resume, .stop:
       break
     }
   }

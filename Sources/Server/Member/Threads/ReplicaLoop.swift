@@ -197,6 +197,8 @@ final class ReplicaLoop: @unchecked Sendable {
       machine.peer(peer, hasPriority: priority)
     case .down(let peer):
       if machine.peerIsDown(peer) { noteFailover(from: peer) }
+    case .lagging(let isLagging):
+      machine.isLagging = isLagging
     case .snapshotSent(let peer, let isDelivered):
       machine.reportSnapshot(peer, success: isDelivered)
     case .snapshot(let snapshot, let message, let completion):

@@ -13,10 +13,10 @@ package final class ReplicaThread: Sendable {
   private let thread: WorkerThread
 
   /// Processes what is posted to `inbox`, including what was posted before.
-  init(_ inbox: ReplicaInbox, _ loop: ReplicaLoop) {
+  init(_ inbox: ReplicaInbox, _ loop: ReplicaLoop) throws {
     self.inbox = inbox
     callbacks = loop.callbacks
-    thread = WorkerThread(name: "martlet-replica") { loop.run() }
+    thread = try WorkerThread(name: "martlet-replica") { loop.run() }
     inbox.install(loop)
   }
 

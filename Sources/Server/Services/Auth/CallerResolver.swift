@@ -189,7 +189,7 @@ final class CallerResolver {
   }
 
   /// Removes the prefix `Bearer ` from a token, if it has one.
-  private static func withoutScheme(_ text: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+  fileprivate static func withoutScheme(_ text: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
     let scheme: StaticString = "bearer "
     guard text.count >= scheme.utf8CodeUnitCount else { return text }
     for index in 0..<scheme.utf8CodeUnitCount
@@ -205,5 +205,25 @@ final class CallerResolver {
     } catch {
       throw RequestError(error)
     }
+  }
+}
+
+extension MemberContext {
+  /// Whether a plain HTTP request is that of an administrator, or authentication is off. As for a call, a token takes precedence
+  /// over a certificate.
+  package func isRoot(token: String?, commonName: String?) -> Bool {
+    let state: AuthState = auth.current
+    guard state.isEnabled else { return true }
+    var caller: AuthInfo? = commonName.map {
+      AuthInfo(name: AuthName($0.utf8), revision: state.revision)
+    }
+    if var token {
+      caller = token.withUTF8 {
+        tokens.caller(CallerResolver.withoutScheme(UnsafeRawBufferPointer($0)), in: state)
+      }
+    }
+    guard let caller else { return false }
+    var checker = AccessChecker(state)
+    return (try? checker.requireRoot(caller)) != nil
   }
 }

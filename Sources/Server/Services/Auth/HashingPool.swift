@@ -63,14 +63,16 @@ package final class HashingPool: Sendable {
   private let jobsMax: Int
 
   /// `jobsMax` limits the jobs that wait or run.
-  package init(normalThreads: Int, lowPriorityThreads: Int, jobsMax: Int) {
+  package init(normalThreads: Int, lowPriorityThreads: Int, jobsMax: Int) throws {
     let shared = Shared(threadCounts: [normalThreads, lowPriorityThreads])
     self.shared = shared
     self.jobsMax = jobsMax
-    threads = (0..<normalThreads + lowPriorityThreads).map { number in
-      WorkerThread(name: "martlet-hash-\(number)") {
-        shared.work(priority: number < normalThreads ? 0 : 1)
-      }
+    threads = try WorkerThread.pool(
+      of: normalThreads + lowPriorityThreads,
+      name: { "martlet-hash-\($0)" },
+      stop: { for mailbox in shared.wakeUps { mailbox.close() } }
+    ) { number in
+      shared.work(priority: number < normalThreads ? 0 : 1)
     }
   }
 

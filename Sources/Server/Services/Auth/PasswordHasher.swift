@@ -17,10 +17,10 @@ package final class PasswordHasher: Sendable {
   private let decoy: [UInt8]
 
   /// `threadCount` threads have the normal priority, and each remaining processor gets one with a low priority.
-  init(cost: Int, threadCount: Int, waitingMax: Int = PasswordHasher.waitingMax) {
+  init(cost: Int, threadCount: Int, waitingMax: Int = PasswordHasher.waitingMax) throws {
     self.cost = cost
     decoy = Bcrypt.setting(cost: cost, salt: Self.randomSalt()) ?? []
-    pool = HashingPool(
+    pool = try HashingPool(
       normalThreads: threadCount,
       lowPriorityThreads: max(0, ProcessorLimit.count - threadCount),
       jobsMax: waitingMax

@@ -20,6 +20,7 @@ final class PermissionFeed: PermissionsService {
     _ call: ServerCall
   ) {
     guard !member.isStopping else { return call.finish(RPCStatus(.serverStopped)) }
+    guard !member.status.progress.isLagging else { return call.sendElsewhere() }
     streams.insert(call.id)
     call.sendHeaders()
   }
@@ -36,9 +37,10 @@ final class PermissionFeed: PermissionsService {
     }
   }
 
-  /// Ends all calls, because the member stops.
-  func endAll() {
-    for id in exchange(&streams, with: []) { calls.call(id)?.finish(RPCStatus(.serverStopped)) }
-    calls.flush()
+  /// Has `finish` end all calls. The caller must flush.
+  func endAll(_ finish: (ServerCall) -> Void) {
+    for id in exchange(&streams, with: []) {
+      if let call = calls.call(id) { finish(call) }
+    }
   }
 }

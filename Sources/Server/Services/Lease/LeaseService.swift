@@ -175,6 +175,7 @@ extension LeaseKeepingService {
     _ stamp: PublishedAuth.Stamp
   ) {
     loop.eventLoop.assertInEventLoop()
+    if loop.shared.status.progress.isLagging { return call.sendElsewhere() }
     guard questions < Self.questionsMax else { return call.finish(RPCStatus(.tooManyRequests)) }
     questions += 1
     let (loop, shared, id) = (loop, loop.shared, call.id)

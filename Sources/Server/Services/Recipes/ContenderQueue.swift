@@ -268,7 +268,7 @@ struct ContenderQueue: Sendable {
   /// lease expires.
   func leave(_ place: Place) async {
     await Task {
-      let calls = calls.within(Self.leaveTimeout)
+      let calls = calls.cleaningUp(within: Self.leaveTimeout)
       do {
         try await Self.remove(place, calls)
       } catch {

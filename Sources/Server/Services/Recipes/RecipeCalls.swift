@@ -49,9 +49,17 @@ struct RecipeCalls: Sendable {
     watches = WatchClient(client)
   }
 
-  /// A copy whose calls each take no longer than `timeout`.
-  func within(_ timeout: TimeAmount) -> RecipeCalls {
-    RecipeCalls(server, client, CallOptions(timeout: timeout))
+  /// A copy for the removal of a contender's key. Each call takes no longer than `timeout`.
+  func cleaningUp(within timeout: TimeAmount) -> RecipeCalls {
+    RecipeCalls(
+      server,
+      client,
+      CallOptions(timeout: timeout, metadata: [("martlet-cleanup", "true")])
+    )
+  }
+
+  static func isCleanup(_ call: ServerCall) -> Bool {
+    call.header(named: "martlet-cleanup") != nil
   }
 
   /// A copy that calls as root, to remove what the client's call has created.

@@ -120,6 +120,7 @@ package final class ClusterReporter: Sendable {
       !observed.isReachable && etcdCall.map { .now - $0 < Self.etcdSilenceMax } == true
     let contact: PeerContact? = peers.contact(with: member.id)
     observed.version = contact?.release ?? ""
+    observed.recentStarts = UInt64(contact?.recentStarts ?? 0)
     if !observed.isReachable, let contact, let since = contact.disconnectedSince {
       let time = MonotonicTime.now.nanoseconds(since: MonotonicTime(nanoseconds: since))
       observed.unreachableSeconds = Int64(time / 1_000_000_000)

@@ -33,11 +33,9 @@ package final class MemberReporter: Sendable {
   private let standby: @Sendable () -> Martletpb.StandbyReport?
   /// The fields that never change.
   private let settings: Martletpb.MemberReport
-  private let freeBytes: SharedQuery<Int>
-  /// Empty while the log can be written.
-  private let logFailure: SharedQuery<String>
-  private let encryption: SharedQuery<EncryptionCheck>
-  private let handshakes: SharedQuery<Void>
+  private let directory: DataDirectory
+  private let progress: ProgressReporter
+  private let work = BlockingWork()
 
   /// Well below `ClusterReporter.timeout`, so that a member with a hung disk does not appear to be down.
   private static let queryTimeout = Duration.milliseconds(500)
@@ -79,26 +77,8 @@ package final class MemberReporter: Sendable {
     settings.runsInPod = source.runsInPod
     settings.unservedClientURLs = configuration.unservedClientURLs
     self.settings = settings
-    freeBytes = SharedQuery { [directory = shared.settings.databaseDirectory] complete in
-      WorkerThread(name: "martlet-statvfs") { complete(DiskSpace.freeBytes(at: directory)) }
-        .detach()
-    }
-    logFailure = SharedQuery { [replica = shared.local.replica] complete in
-      replica.call(.diskFailure()) { complete($0.map { $0 ?? "" }) }
-    }
-    handshakes = SharedQuery { [peers = shared.local.peers] complete in
-      Task { complete(await peers.checkHandshakes()) }
-    }
-    encryption = SharedQuery { complete in
-      guard directory.dataKey != nil else { return complete(nil) }
-      WorkerThread(name: "martlet-keys") {
-        let plain = ((try? directory.etcdFiles()) ?? []).prefix(Self.plainFilesMax).map(
-          Self.absolute
-        )
-        complete(EncryptionCheck(keyFailure: directory.keyFileFailure(), plainFiles: plain))
-      }
-      .detach()
-    }
+    self.directory = directory
+    progress = ProgressReporter(shared.local, shared.metrics.recent)
   }
 
   /// `diskFreeBytes` is -1 when the file system does not respond in time.
@@ -146,12 +126,13 @@ package final class MemberReporter: Sendable {
     }
     let isDiskFull = shared.quota.refusal(of: 1) == .diskFull
     // These tasks need no cancellation, because each has a timeout.
-    let free = Task { await freeBytes.value(within: Self.queryTimeout) }
+    let free = Task { await freeBytes() }
     let memory = Task { await process.memory() }
     let handshakeFailures = Task { await self.handshakeFailures() }
-    let check = Task { await encryption.value(within: Self.queryTimeout) }
-    let failure = await logFailure.value(within: Self.queryTimeout) ?? ""
-    report.diskFailure = isDiskFull ? "no space left on device" : failure
+    let check = Task { await checkEncryption() }
+    report.progress = await progress.report(within: Self.queryTimeout)
+    let logState: ReplicaStatus.LogState = isDiskFull ? .full : shared.status.current.logState
+    report.diskFailure = logState.failure ?? ""
     report.diskFreeBytes = Int64(await free.value ?? -1)
     if let check = await check.value {
       report.safeguards?.keyFailure = check.keyFailure ?? ""
@@ -161,12 +142,40 @@ package final class MemberReporter: Sendable {
     report.handshakeFailures = await handshakeFailures.value
     report.recentCrashes = UInt64(process.crashes.recentCount)
     report.failingTasks = shared.local.tasks.lasting()
+    report.recentWarnings = RecentWarnings.all
     return report
+  }
+
+  private func freeBytes() async -> Int? {
+    let path: String = shared.settings.databaseDirectory
+    return try? await work.run(
+      name: "martlet-statvfs",
+      about: "the disk",
+      within: Self.queryTimeout
+    ) {
+      DiskSpace.freeBytes(at: path)
+    }
+  }
+
+  private func checkEncryption() async -> EncryptionCheck? {
+    guard directory.dataKey != nil else { return nil }
+    return try? await work.run(
+      name: "martlet-keys",
+      about: "the key file",
+      within: Self.queryTimeout
+    ) { [directory] in
+      let plain: [String] = ((try? directory.etcdFiles()) ?? []).prefix(Self.plainFilesMax).map(
+        Self.absolute
+      )
+      return EncryptionCheck(keyFailure: directory.keyFileFailure(), plainFiles: plain)
+    }
   }
 
   /// On a slow link, this is the result of the previous check.
   private func handshakeFailures() async -> [Martletpb.HandshakeFailure] {
-    await handshakes.value(within: Self.queryTimeout)
+    try? await work.ask("the peers", within: Self.queryTimeout) { [peers = shared.local.peers] in
+      await peers.checkHandshakes()
+    }
     return shared.local.peers.handshakeFailures.map {
       .init(memberID: $0.peer.rawValue, failure: $0.fault.reason)
     }

@@ -1,6 +1,8 @@
 package import MartletBase
 package import MartletMVCC
 import MartletMember
+import MartletProto
+import MartletRPC
 package import MartletRPCServer
 package import MartletReplica
 package import MartletTelemetry
@@ -63,7 +65,7 @@ package final class LoopTable: ReplicaResults {
         calls.register(ElectionDispatcher(QueueElectionService(server, waiting, loop)))
         self.load.attach(to: loop)
         calls.interceptors.add(LimitInterceptor(self.limiter, shared))
-        loop.start()
+        loop.start(health)
         observations.observe(calls)
       }.get()
     }
@@ -138,8 +140,9 @@ package final class LoopTable: ReplicaResults {
   package func endWatches() {
     for loop in all {
       loop.eventLoop.execute {
-        loop.watches?.endAll()
-        loop.permissionFeed.endAll()
+        loop.watches?.endAll { $0.finish(RPCStatus(.serverStopped)) }
+        loop.permissionFeed.endAll { $0.finish(RPCStatus(.serverStopped)) }
+        loop.calls.flush()
       }
     }
   }
@@ -155,5 +158,12 @@ package final class LoopTable: ReplicaResults {
   package func deliver(ready: [UInt64], lost: [UInt64]) {
     for round in ready { execute(on: ReadContext.loop(of: round)) { $0.reads.ready(round) } }
     for round in lost { execute(on: ReadContext.loop(of: round)) { $0.reads.lost(round) } }
+  }
+}
+
+extension HealthStatus {
+  package func follow(_ readiness: Readiness) {
+    let new: Status = readiness.servesClients ? .serving : .notServing
+    if status(of: "") != new { setAll(new) }
   }
 }

@@ -5,6 +5,7 @@ import MartletMember
 import MartletRPC
 import MartletRPCServer
 import MartletReplica
+import MartletTelemetry
 import MartletThreads
 import NIOCore
 
@@ -100,6 +101,11 @@ final class ProposalSender: @unchecked Sendable {
     _ proposer: Proposer?
   ) {
     eventLoop.assertInEventLoop()
+    // A lagging member still forwards these two, on which a lease or the next holder of a lock depends.
+    if shared.status.progress.isLagging, operation != .leaseCheckpoint, !RecipeCalls.isCleanup(call)
+    {
+      return call.sendElsewhere()
+    }
     call.noteProposal(.pending)
     guard request.count < LargeRequests.bytesMin else {
       return appendInTurn(operation, request, call, proposer)
@@ -133,6 +139,7 @@ final class ProposalSender: @unchecked Sendable {
 
   /// Does the same with a change of the membership.
   func send(_ change: MembershipChange, _ call: ServerCall) {
+    if shared.status.progress.isLagging { return call.sendElsewhere() }
     guard shared.proposalLimiter.isOpen,
       pending.unanswered + batch.count < limits.proposalsUnansweredMax
     else {
@@ -241,10 +248,11 @@ extension ProposalSender {
   }
 
   /// Ends the calls whose proposals have waited for too long.
-  func endOverdue() {
+  func endOverdue(now: UInt64) {
     eventLoop.assertInEventLoop()
-    for (id, begin) in pending.takeOverdue(now: MonotonicTime.now.nanoseconds) {
+    for (id, begin) in pending.takeOverdue(now: now) {
       guard let call = callAwaitingAnswer(id) else { continue }
+      shared.metrics.recent.noteTimeout()
       streamAnswers[call.id] = nil
       call.finish(RPCStatus(shared.local.timeoutReason(since: MonotonicTime(nanoseconds: begin))))
     }

@@ -42,6 +42,7 @@ final class ReadScheduler: @unchecked Sendable {
   ) {
     responder.eventLoop.assertInEventLoop()
     if !shared.status.role.canConfirmReads { return call.finish(StandbyRules.linearizableRead) }
+    if shared.status.progress.isLagging { return call.sendElsewhere() }
     guard queue.count < limits.readsWaitingMax, queue.byteCount < limits.readsWaitingBytesMax else {
       return call.finish(RPCStatus(.tooManyRequests))
     }
@@ -78,8 +79,15 @@ final class ReadScheduler: @unchecked Sendable {
     noteSlowReads(now)
     if let begin = queue.oldestBegin, begin < cutoff { shared.metrics.readIndexesSlow.increment() }
     for read in queue.takeOverdue(before: cutoff) {
-      responder.calls.call(read.call)?.finish(RPCStatus(.timeout))
+      guard let call = responder.calls.call(read.call) else { continue }
+      shared.metrics.recent.noteTimeout()
+      call.finish(RPCStatus(.timeout))
     }
+  }
+
+  func sendAllElsewhere() {
+    responder.eventLoop.assertInEventLoop()
+    for read in queue.takeOverdue(before: .max) { responder.calls.call(read.call)?.sendElsewhere() }
   }
 
   /// Drops the reads of a stopped member, whose closures refer to its services.

@@ -6,6 +6,7 @@ import MartletMember
 import MartletRPC
 import MartletRPCServer
 import MartletReplica
+import MartletTelemetry
 import MartletThreads
 import NIOCore
 
@@ -32,7 +33,9 @@ final class RequestLoop: @unchecked Sendable {
   /// The users and roles against which watches and running calls were last reviewed.
   private var reviewedStamp: PublishedAuth.Stamp?
 
-  private static let timeoutCheckInterval = TimeAmount.milliseconds(500)
+  private let readinessGuard: ReadinessGuard
+  /// Only on the first event loop.
+  private var schedulingProbe: SchedulingProbe?
 
   init(number: Int, shared: MemberContext, calls: RPCServerLoop) {
     eventLoop = calls.eventLoop
@@ -41,6 +44,12 @@ final class RequestLoop: @unchecked Sendable {
     callers = CallerResolver(shared.auth, tokens: shared.tokens, shared.status)
     callers.namesProposersEarly = shared.settings.managed?.keepsOldAccess == true
     running = RunningCalls(calls, callers)
+    readinessGuard = ReadinessGuard(
+      calls,
+      shared.status,
+      electionTimeoutNanoseconds: shared.local.electionTimeoutNanoseconds
+    )
+    if number == 0 { schedulingProbe = SchedulingProbe(shared.metrics.recent, shared.logger) }
     permissionFeed = PermissionFeed(calls, shared.local)
     responder = Responder(shared, calls)
     reads = ReadScheduler(number, responder)
@@ -57,43 +66,40 @@ final class RequestLoop: @unchecked Sendable {
     return service
   }
 
-  /// Installs the checks that calls must pass before they begin, and starts to look for proposals
-  /// that time out. Call it once, on the event loop, when all services are registered.
-  func start() {
+  /// Installs the checks that calls must pass before they begin, and starts the periodic review. Call it once, on the event loop,
+  /// when all services are registered.
+  func start(_ health: HealthStatus) {
     eventLoop.assertInEventLoop()
     let callers = callers
-    let leadership = LeadershipGuard(
-      calls,
-      shared.status,
-      electionTimeoutNanoseconds: shared.local.electionTimeoutNanoseconds
-    )
+    let readiness = readinessGuard
+    let progress: PublishedProgress = shared.status.progress
     let (local, isManaged) = (shared.local, shared.settings.managed != nil)
     calls.interceptCalls(describedBy: RequestMethod.describing)
     useAuditLog()
     calls.guardCalls { methods in
       let rules = methods.map {
-        (leader: LeadershipGuard.Rule($0), access: MethodAccess($0), isEarly: Self.isEarly($0))
+        (state: ReadinessGuard.Rule($0), access: MethodAccess($0), isEarly: Self.isEarly($0))
       }
       let alwaysNeedsRoot = methods.map { isManaged && MethodAccess.protectsCredentials($0) }
       return { method, call in
         let rule = rules[method]
-        if local.servesReportsOnly && !rule.isEarly { return .refused(.notExecuted) }
-        if let refusal = leadership.refusal(rule.leader, call) { return .refused(refusal) }
+        if local.servesReportsOnly && !rule.isEarly { return Self.refuse(call, .notExecuted) }
+        if let refusal = readiness.refusal(rule.state, call) { return Self.refuse(call, refusal) }
         if alwaysNeedsRoot[method], callers.lacksRootCertificate(call) {
           return .refused(MethodAccess.rootCertificateRequired)
         }
-        return callers.admission(rule.access, call)
+        let admission: CallAdmission = callers.admission(rule.access, call)
+        // The call would wait for a login that this member has yet to apply.
+        if case .waits = admission, progress.isLagging { return Self.refuse(call, .notExecuted) }
+        return admission
       }
     }
-    let interval = TimeAmount.nanoseconds(
-      Int64(clamping: shared.local.electionTimeoutNanoseconds)
-    )
-    calls.repeatTask(every: interval) {
-      leadership.checkLeader()
-      // Behind a gateway or a load balancer, a new connection may lead to a member that is ready.
-      if local.servesReportsOnly { self.calls.askClientsToReconnect() }
-    }
-    calls.repeatTask(every: Self.timeoutCheckInterval) { self.endOverdueCalls() }
+    calls.repeatTask(every: TimeAmount(progress.interval)) { self.review(health) }
+  }
+
+  private static func refuse(_ call: ServerCall, _ status: RPCStatus) -> CallAdmission {
+    if status == .notExecuted { call.askClientToReconnect() }
+    return .refused(status)
   }
 
   /// Makes later requests go to the member's present audit log, if it has one.
@@ -116,9 +122,31 @@ final class RequestLoop: @unchecked Sendable {
     watches = nil
   }
 
+  /// Ends the calls that have timed out, or that the member can no longer serve.
+  private func review(_ health: HealthStatus) {
+    schedulingProbe?.measure()
+    shared.local.reviewProgress()
+    let readiness: Readiness = shared.local.readiness
+    health.follow(readiness)
+    if readiness == .lagging { sendClientsElsewhere() }
+    // Not by `readiness`, because a member that lags may have lost its leader too.
+    if !shared.status.hasLeader, shared.status.progress.isLeaderless { readinessGuard.endStreams() }
+    endOverdueCalls()
+    calls.flush()
+    schedulingProbe?.expect(after: shared.status.progress.interval)
+  }
+
+  /// Waiting locks and elections end with their watches. Writes in flight may still succeed, unless the log has failed.
+  private func sendClientsElsewhere() {
+    watches?.endAll { $0.sendElsewhere() }
+    permissionFeed.endAll { $0.sendElsewhere() }
+    reads.sendAllElsewhere()
+    if shared.status.current.logState.hasFailed { proposals.endOverdue(now: .max) }
+  }
+
   private func endOverdueCalls() {
-    proposals.endOverdue()
     let now = MonotonicTime.now.nanoseconds
+    proposals.endOverdue(now: now)
     let timeout = shared.local.proposalTimeoutNanoseconds
     let cutoff = now > timeout ? now - timeout : 0
     reads.endOverdue(since: cutoff, now: now)

@@ -69,6 +69,7 @@ final class EventWatchService: WatchService, @unchecked Sendable {
   func watchStarted(_ call: ServerCall) {
     loop.eventLoop.assertInEventLoop()
     guard !loop.shared.local.isStopping else { return call.finish(RPCStatus(.serverStopped)) }
+    guard !loop.shared.status.progress.isLagging else { return call.sendElsewhere() }
     if !hub.isActive { feed.want(true) }
     streams[call.id] = hub.openStream(call.id.rawValue)
     // Otherwise the headers would come with the first response, and a client that waits for them before it
@@ -145,14 +146,13 @@ final class EventWatchService: WatchService, @unchecked Sendable {
     if !hub.isActive { feed.want(false) }
   }
 
-  /// Ends all calls, because the member stops.
-  func endAll() {
+  /// Has `finish` end all calls. The caller must flush.
+  func endAll(_ finish: (ServerCall) -> Void) {
     for id in streams.keys.sorted(by: { $0.rawValue < $1.rawValue }) {
-      loop.calls.call(id)?.finish(RPCStatus(.serverStopped))
+      if let call = loop.calls.call(id) { finish(call) }
       close(id)
     }
     tellStatistics()
-    loop.calls.flush()
   }
 
   // MARK: Events

@@ -35,7 +35,6 @@ package final class AuditLog: Sendable {
     var file: AuditFile?
     var lostCounter: Counter?
     var isStopping = false
-    var isStopped = false
   }
 
   package static let bufferBytesDefault = MemoryBudget.process.scaled(16 << 20)
@@ -48,6 +47,7 @@ package final class AuditLog: Sendable {
   private let bufferBytesMax: Int
   private let logger: Logger
   private let state: Mutex<State>
+  private let stopped = OneShot<Bool>()
   /// By `Throttle`.
   private let limiters: [LogRateLimiter] = [
     LogRateLimiter(burst: 1000, perSecond: 100), LogRateLimiter(burst: 100, perSecond: 10),
@@ -92,20 +92,16 @@ package final class AuditLog: Sendable {
       return $0.file.take()
     }
     guard let file else { return }
-    WorkerThread(name: "martlet-audit") { [self] in run(file) }.detach()
+    // Lines are buffered until the thread runs.
+    Task { await BlockingWork.runToEnd(name: "martlet-audit") { [self] in run(file) } }
   }
 
   /// Writes the remaining lines and closes the file. A hung disk delays this only for a limited time.
   package func stop() async {
     state.withLock { $0.isStopping = true }
-    let deadline = ContinuousClock.now + Self.stopTimeout
     // Unstructured, so that a cancelled caller waits too.
-    let isStopped: Bool = await Task {
-      while !state.withLock({ $0.isStopped }) {
-        guard .now < deadline else { return false }
-        try? await Task.sleep(for: .milliseconds(5))
-      }
-      return true
+    let isStopped: Bool = await Task { [stopped] in
+      await withTimeout(Self.stopTimeout) { await stopped.wait(ifCancelled: false) }
     }.value
     if !isStopped { logger.warning("the last lines of the audit log could not be written in time") }
   }
@@ -189,7 +185,7 @@ extension AuditLog {
     }
     reportLoss(to: &file, isLast: true)
     file.close()
-    state.withLock { $0.isStopped = true }
+    stopped.give(true)
   }
 
   private func noteRotation(failure: String?) {

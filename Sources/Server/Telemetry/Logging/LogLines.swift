@@ -53,9 +53,8 @@ final class LogLines: @unchecked Sendable {
 
   /// Starts the thread. `body` gets a function that waits for the next line, and returns nil after `close`. A line counts
   /// as written when the next one is requested.
-  func start(_ body: @escaping @Sendable (_ nextLine: () -> Line?) -> Void) {
-    Self.open.withLock { $0.append(self) }
-    WorkerThread(name: "martlet-logger") { [self] in
+  func start(_ body: @escaping @Sendable (_ nextLine: () -> Line?) -> Void) throws(ThreadError) {
+    try WorkerThread(name: "martlet-logger") { [self] in
       var batch: [Line?] = []
       var position = 0
       body {
@@ -68,6 +67,7 @@ final class LogLines: @unchecked Sendable {
         return batch[position - 1]
       }
     }.detach()
+    Self.open.withLock { $0.append(self) }
   }
 
   func add(_ line: Line) {

@@ -1,6 +1,7 @@
 import Glibc
 package import Logging
 package import MartletConfiguration
+import MartletThreads
 import Synchronization
 
 /// The open outputs of a log. Any thread may write, and lines never mix. A thread of its own writes them (`LogLines`), so
@@ -51,10 +52,15 @@ package final class LogSink: Sendable {
         throw .invalid("--log-outputs: cannot \(action): \(error.reason).")
       }
     }
-    lines.start { [all, rotationFailure] nextLine in
-      var targets = all
-      while let line = nextLine() { Self.write(line, to: &targets, rotationFailure) }
-      Self.close(targets)
+    do {
+      try lines.start { [all, rotationFailure] nextLine in
+        var targets = all
+        while let line = nextLine() { Self.write(line, to: &targets, rotationFailure) }
+        Self.close(targets)
+      }
+    } catch {
+      Self.close(all)
+      throw .invalid("\(error).")
     }
   }
 

@@ -54,6 +54,7 @@ package struct ServerLogHandler: LogHandler {
     let time = LogText.timestamp(nanosecondsSince1970: SystemTime.wallNanoseconds)
     let level = LogSettings.name(of: event.level)
     let message = event.message.description
+    if event.level >= .warning { RecentWarnings.note(message, level: level) }
     let line: String
     switch format {
     case .json:

@@ -12,6 +12,7 @@ package import MartletThreads
 /// Names, types and labels are etcd's. Any thread may use the instruments.
 package final class MemberMetrics: Sendable {
   package let registry: MetricsRegistry
+  package let recent = RecentTimings()
 
   package let logSyncs: Timer
   package let logWrites: Timer

@@ -91,9 +91,16 @@ final class SpanExporter: Sendable {
     }
     while await Task.pause(for: Self.interval) { wake() }
     wakeups.continuation.finish()
-    let timeout = Task { if await Task.pause(for: Self.finalTimeout) { sender.cancel() } }
-    await sender.value
-    timeout.cancel()
+    // Another task of its own, because this one is cancelled.
+    await Task {
+      await withTimeout(Self.finalTimeout) {
+        await withTaskCancellationHandler {
+          await sender.value
+        } onCancel: {
+          sender.cancel()
+        }
+      }
+    }.value
     await client.shutdown()
   }
 

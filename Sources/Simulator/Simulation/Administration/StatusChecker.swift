@@ -128,6 +128,12 @@ final class StatusChecker {
     sample()
     let lasting = Set(data.filter { before[$0.key] == .some($0.value) }.values)
     if lasting.count > 1 { return "a member with \(lasting.contains(nil) ? "no" : "other") data" }
+    let voters: [MemberID] = simulation.oracle.membership.voters
+    if let lagging = simulation.nodes.first(where: {
+      voters.contains($0.id) && $0.member?.laggingSince ?? .max <= begin
+    }) {
+      return "the lag of \(lagging.name)"
+    }
     let problem: Problem? = Problem.allCases.first { problem in
       problems[problem].map { $0 + problem.graceNanoseconds <= begin } ?? false
     }
@@ -182,7 +188,14 @@ extension SimulatedHost {
 extension SimulatedMember {
   /// The part of `MemberReporter.report` that concerns the replica and the backup.
   fileprivate func report() async -> Martletpb.MemberReport? {
-    await tasks.wait(orElse: nil) { resume in
+    let host = SimulatedHost(member: self)
+    let sleep: @Sendable (Duration) async -> Void = {
+      _ = await host.pause(nanoseconds: $0.wholeNanoseconds)
+    }
+    let hasRead: Bool = await withTimeout(.milliseconds(500), sleep: sleep) {
+      await host.linearizableReadFailure() == nil
+    }
+    return await tasks.wait(orElse: nil) { resume in
       later(0) { member in
         let (machine, status) = (member.machine, member.machine.status)
         var report = Martletpb.MemberReport(
@@ -193,7 +206,8 @@ extension SimulatedMember {
         )
         report.offeredLevel = member.simulation.offeredLevel(of: member.node).number
         report.isRepairing = member.node.repair != nil || status.condition == .stopped
-        report.diskFailure = machine.diskFailure ?? ""
+        report.diskFailure = status.logState.failure ?? ""
+        report.progress = .init(readiness: member.readiness.rawValue, hasRead: hasRead)
         report.mismatch = member.arbiter.report(voters: machine.confState.voters)
         report.uncomparedIDs = member.arbiter.uncompared(now: machine.now).map(\.rawValue)
         report.backup = member.archiver?.report

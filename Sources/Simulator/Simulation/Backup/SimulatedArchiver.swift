@@ -58,7 +58,8 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
       let archiver = Archiver(target, member: self, after: index)
       archiver.confirmSettings(version: settingsVersion)
       self.archiver = archiver
-      WorkerThread(name: "monitor") { archiver.runBlocking() }.detach()
+      // A virtual thread always starts.
+      try? WorkerThread(name: "monitor") { archiver.runBlocking() }.detach()
     }
   }
 

@@ -12,6 +12,8 @@ final class WatcherClient {
   private let previousPair: Bool
   /// The longest time that a response is on its way.
   let slownessMicroseconds: Int
+  /// Whether it stays with a member until it gets an error.
+  private let isPatient: Bool
 
   /// The connection: the life of a member, and the token of the stream there.
   private var member: SimulatedMember?
@@ -38,6 +40,7 @@ final class WatcherClient {
       rangeEnd = Array("key-6".utf8)
     }
     previousPair = simulation.random.oneIn(4)
+    isPatient = simulation.hasLastingDiskFault
     slownessMicroseconds = simulation.random.oneIn(3) ? 400_000 : 5000
     if simulation.random.oneIn(3) { next = Int64(1 + simulation.random.below(20)) }
   }
@@ -48,7 +51,7 @@ final class WatcherClient {
   /// leaves a member that works.
   func step() throws {
     if let member, member.isAlive, !isAbandoned(member) {
-      if simulation.random.oneIn(12) {
+      if !isPatient, simulation.random.oneIn(12) {
         disconnect()
       } else if simulation.random.oneIn(3) {
         let token = token
@@ -58,7 +61,9 @@ final class WatcherClient {
       }
     }
     disconnect()
-    guard let chosen = simulation.randomMember(), !isAbandoned(chosen) else { return }
+    guard let chosen = simulation.randomMember(), chosen.takesWatches, !isAbandoned(chosen) else {
+      return
+    }
     try connect(to: chosen)
   }
 

@@ -13,6 +13,7 @@ extension SimulatedHost: TableHost {
   func linearizableReadFailure() async -> RequestError? {
     if isStopping { return .serverStopped }
     if replicaStatus.divergence != nil { return .corrupt }
+    if member.progress.isLagging { return .lagging }
     guard replicaStatus.leader != .none else { return .noLeader }
     return await waitUntilUpToDate() ? nil : .timeout
   }

@@ -29,6 +29,7 @@ extension SimulatedMember {
   }
 
   private func sync() throws {
+    if node.isDiskHung { return later(Self.retryNanoseconds) { try $0.sync() } }
     isWriting = false
     guard !isStalled else { return }
     simulation.check(queue.findFault(), at: node)

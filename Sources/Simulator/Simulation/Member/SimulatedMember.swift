@@ -67,6 +67,13 @@ final class SimulatedMember {
   /// Whether the member has begun to stop gracefully.
   var isStopping = false
 
+  // Whether the member keeps up.
+  var progress = ProgressMonitor(electionTimeoutNanoseconds: SimulatedMember.electionNanoseconds)
+  var ticksSinceReview: Int = 0
+  /// In true time.
+  var laggingSince: UInt64?
+  var debt: Debt?
+
   // State of the transport.
   var peerDirectory: PeerDirectory
   /// The version of the replicated tables that `peerDirectory` has.
@@ -366,6 +373,7 @@ final class SimulatedMember {
       }
       member.tick()
       guard !member.node.isStandby else { return }
+      try member.followProgress()
       member.endOverdueCalls()
       member.probePeers()
       member.hearOfRemoval()

@@ -61,6 +61,8 @@ final class SimulatedNode {
   var olderCopy: (files: SimulatedFileSystem, store: MemoryDisk.Content)?
   /// Whether the log's disk is full or was made to fail.
   var hasDiskFault = false
+  /// Whether syncs of the log do not return until the faults end.
+  var isDiskHung = false
   /// Whether the machine loses power after the member has given its next vote.
   var crashesAfterVote = false
 

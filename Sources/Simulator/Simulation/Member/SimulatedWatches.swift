@@ -123,6 +123,16 @@ final class SimulatedWatches: WatchOutput {
     simulation.check(hub?.findFault(), at: node)
   }
 
+  var isWatched: Bool { !connections.isEmpty }
+
+  /// Ends all streams with an error.
+  func endAll() {
+    for (token, connection) in connections.sorted(by: { $0.key < $1.key }) {
+      close(token)
+      connection.watcher.streamEnded(token)
+    }
+  }
+
   /// Ends the hub and all connections together with the member's life.
   func tearDown() {
     hub = nil

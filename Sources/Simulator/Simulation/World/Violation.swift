@@ -31,6 +31,8 @@ package enum Invariant: String, Sendable {
   case answer = "C3"
   /// A healed cluster answers requests and comes to rest.
   case progress = "C4"
+  /// While a quorum makes progress, each watch gets its events or an error.
+  case silentWatch = "C8"
   /// Members agree on the time and author of each revision, and times never decrease.
   case origin = "C6"
   /// The `findFault` of each state machine finds nothing.

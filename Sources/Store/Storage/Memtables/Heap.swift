@@ -44,7 +44,7 @@ package enum Heap {
 
   /// Returns the free memory between allocations to the system. Call it on a background thread, and rarely: it holds the
   /// lock of each heap in turn.
-  package static func trim() {
+  static func trim() {
     martlet_trim_heaps()
   }
 }

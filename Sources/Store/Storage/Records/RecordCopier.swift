@@ -118,7 +118,8 @@ final class RecordCopier {
   private func startHelpers() {
     hasHelpers = true
     for _ in 0..<min(ProcessorLimit.count - 1, Self.helpersMax) {
-      WorkerThread(name: "martlet-copy") { [unclaimed, source] in
+      // The copier itself does what no helper has prepared.
+      try? WorkerThread(name: "martlet-copy") { [unclaimed, source] in
         WorkerThread.lowerPriority()
         let (decoder, compressor) = (RecordDecoder(source), Compressor())
         while unclaimed.wakeUps.takeOne() != nil {

@@ -67,7 +67,7 @@ struct SlowDiskTests {
     for call in 1...600 as ClosedRange<UInt64> {
       slow.cluster.put("key", call: call, at: slow.cluster.nodes[Int(call % 3)])
       if call % 3 == 0 { slow.pass(ticks: 1) }
-      #expect(slow.cluster.nodes.allSatisfy { $0.machine.diskFailure == nil })
+      #expect(slow.cluster.nodes.allSatisfy { $0.machine.status.logState.failure == nil })
     }
     slow.pass(ticks: 6 * syncTicks)
     #expect(slow.cluster.nodes.flatMap(\.answers).count { $0.error == nil } == 600)
@@ -85,7 +85,7 @@ struct SlowDiskTests {
       old.machine.tick()
       slow.pass(ticks: 1)
     }
-    #expect(old.machine.isDiskStalled && old.machine.diskFailure != nil)
+    #expect(old.machine.isDiskStalled && old.machine.status.logState.failure != nil)
     let new = try slow.elect(after: old)
     #expect(new.machine.status.term > Term(1) && old.machine.status.role == .follower)
   }

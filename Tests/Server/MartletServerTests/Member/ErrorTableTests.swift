@@ -145,6 +145,7 @@ struct ErrorTableTests {
     Row(.invalidLimit, .invalidArgument, "etcdserver: invalid limit"),
     Row(.tooManyLimits, .failedPrecondition, "etcdserver: too many limits in cluster"),
     Row(.invalidSetting, .invalidArgument, "etcdserver: invalid setting"),
+    Row(.lagging, .unavailable, "there is no connection available"),
   ]
 
   @Test("a row's code and text", arguments: rows)

@@ -25,7 +25,7 @@ struct HashingPoolTests {
 
   @Test("one job runs at the normal priority, and a burst also uses the low-priority threads")
   func burst() async throws {
-    let pool = HashingPool(normalThreads: 1, lowPriorityThreads: 2, jobsMax: 4)
+    let pool = try HashingPool(normalThreads: 1, lowPriorityThreads: 2, jobsMax: 4)
     let jobs = Jobs()
     defer {
       jobs.isReleased.store(true, ordering: .releasing)
@@ -42,8 +42,8 @@ struct HashingPoolTests {
     #expect(try await jobs.waitForStarts(4).count == 4)
   }
 
-  @Test func aStoppedPoolRejectsJobs() {
-    let pool = HashingPool(normalThreads: 1, lowPriorityThreads: 1, jobsMax: 4)
+  @Test func aStoppedPoolRejectsJobs() throws {
+    let pool = try HashingPool(normalThreads: 1, lowPriorityThreads: 1, jobsMax: 4)
     pool.stop()
     let isAccepted = pool.submit {}
     #expect(!isAccepted)

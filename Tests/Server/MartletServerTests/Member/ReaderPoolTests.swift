@@ -32,7 +32,7 @@ struct ReaderPoolTests {
   @Test("a job that is dropped when they stop lets go of whoever waits for it")
   func dropped() throws {
     let store = try Store(storage: TieredStorage(over: MemoryStorage()))
-    let pool = ReaderPool(store: store, threadCount: 1, waitingMax: 10)
+    let pool = try ReaderPool(store: store, threadCount: 1, waitingMax: 10)
     let (hasBegun, heard) = (Flag(), Flag())
     // Occupies the only thread for long jobs until the pool is stopped.
     pool.submit { _ in

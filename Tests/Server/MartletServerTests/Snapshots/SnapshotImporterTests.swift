@@ -99,8 +99,8 @@ struct SnapshotImporterTests {
       of clusterID: ClusterID? = nil,
       disk: DiskCalls = DiskCalls(),
       offer: @escaping @Sendable (ReceivedSnapshot) -> Void = { _ in }
-    ) -> SnapshotImporter {
-      SnapshotImporter(
+    ) throws -> SnapshotImporter {
+      try SnapshotImporter(
         storage: target,
         directory: "\(path)/target",
         clusterID: clusterID ?? members.clusterID,
@@ -122,7 +122,7 @@ struct SnapshotImporterTests {
       disk: DiskCalls = DiskCalls(),
       _ change: (inout LogMark) -> Void = { _ in }
     ) async throws -> Bool {
-      let intake = intake(of: clusterID, disk: disk) { snapshot in
+      let intake = try intake(of: clusterID, disk: disk) { snapshot in
         self.offered.withLock { $0.append(snapshot) }
       }
       defer { intake.stop() }
@@ -292,7 +292,7 @@ struct SnapshotImporterTests {
     let folder = try TemporaryFolder()
     let transfer = try Transfer(in: folder.path)
     defer { transfer.close() }
-    let intake = transfer.intake()
+    let intake = try transfer.intake()
     let receiver = try #require(intake.makeReceiver(transfer.message, bytesMax: 1 << 20))
     for part in transfer.parts { try await receiver.receive(part) }
     var sent = 0
@@ -336,7 +336,7 @@ struct SnapshotImporterTests {
       [path = path as String, moment = moment as String] in
       let transfer = try Transfer(in: path)
       try transfer.target.commit(RevisionBatch(metadata: [("kept", [1])]))
-      let intake = transfer.intake { _ in kill(getpid(), SIGKILL) }
+      let intake = try transfer.intake { _ in kill(getpid(), SIGKILL) }
       guard let receiver = intake.makeReceiver(transfer.message, bytesMax: 1 << 20) else { return }
       for part in transfer.parts.dropLast() { try await receiver.receive(part) }
       if moment == "midway" { kill(getpid(), SIGKILL) }

@@ -154,7 +154,9 @@ enum WatchCommand {
     private nonisolated(unsafe) var lines = InputLines()
 
     func next() async throws -> String? {
-      let result = await Blocking.run { Result { try self.lines.next() } }
+      let result = await BlockingWork.runToEnd(name: "martlet-input") {
+        Result { try self.lines.next() }
+      }
       guard let line = try result.get(), line.isWhole else { return nil }
       return RawText.text(line.text)
     }

@@ -66,7 +66,7 @@ enum ConsoleCommand {
   private static func offerAddresses(_ address: String, _ server: ConsoleServer) {
     guard Streams.isTerminal(0) else { return }
     Task {
-      while await Blocking.run({ readLine() }) != nil {
+      while await BlockingWork.runToEnd(name: "martlet-input", { readLine() }) != nil {
         Streams.print("\(address)/#\(server.renewSecret())")
       }
     }

@@ -1,22 +1,36 @@
+import MartletFlags
 import MartletHealth
+import MartletKeyTools
 
 /// `status`.
 enum StatusCommand {
   static let all = [
     Command(
       path: ["status"],
-      usage: "",
+      usage: "[options]",
       summary: "Show whether the cluster is healthy, and how to fix its problems",
+      flags: [
+        Flag("wait", .duration, "0s", "Wait at most this long for the cluster to become healthy")
+      ],
       formats: .lists,
       run: run
     )
   ]
 
+  private static let pause: Duration = .milliseconds(500)
+
   private static func run(_ invocation: Invocation) async throws {
     guard invocation.arguments.isEmpty else {
       throw Failure.badArguments("status command accepts no arguments")
     }
-    let assessment = try await invocation.assessCluster(timeout: invocation.timeout)
+    let deadline: ContinuousClock.Instant = .now + invocation.flags.duration("wait")
+    let assessment: Assessment = try await invocation.withConnection { connection in
+      while true {
+        let latest = try await ClusterSurvey.assess(connection.client, timeout: invocation.timeout)
+        guard latest.health != .healthy, .now + pause < deadline else { return latest }
+        try await Task.sleep(for: pause)
+      }
+    }
     if invocation.format == .json {
       invocation.printer.json(assessment.json)
     } else {

@@ -70,9 +70,9 @@ static const martlet_field fields_5[] = {  // etcdserverpb.InternalRaftRequest
   {2003, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[3], "featureLevel", 0},
   {2004, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {2005, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[0], "beginHistory", 0},
-  {2006, MARTLET_MESSAGE, 0, 0, &martlet_messages[182], "setLimit", 0},
+  {2006, MARTLET_MESSAGE, 0, 0, &martlet_messages[185], "setLimit", 0},
   {2020, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[31], "recordBackup", 0},
-  {2021, MARTLET_MESSAGE, 0, 0, &martlet_messages[186], "setSetting", 0},
+  {2021, MARTLET_MESSAGE, 0, 0, &martlet_messages[189], "setSetting", 0},
   {2022, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[36], "changeCredentials", 0},
   {9900, MARTLET_MESSAGE, 0, 0, &martlet_messages[51], "downgradeVersionTest", 0},
 };
@@ -238,8 +238,8 @@ static const martlet_field fields_29[] = {  // martletpb.AppliedEntriesResponse
 static const uint8_t lookup_29[] = {0, 1, 2, 3};
 
 static const martlet_field fields_30[] = {  // martletpb.BackupDescription
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[196], "start", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[196], "end", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "start", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "end", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "featureLevel", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "release", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
@@ -307,7 +307,7 @@ static const martlet_field fields_36[] = {  // martletpb.CredentialChange
   {5, MARTLET_STRING, 0, 0, NULL, "previousLineage", 0},
   {6, MARTLET_UINT64, 0, 0, NULL, "previousEpoch", 0},
   {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "certificates", 0},
-  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[197], "token", 0},
+  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "token", 0},
   {9, MARTLET_STRING, 0, 0, NULL, "revokedSerial", 0},
   {10, MARTLET_STRING, 0, 0, NULL, "revokedUser", 0},
   {11, MARTLET_UINT64, 0, 0, NULL, "revokedTokenID", 0},
@@ -325,7 +325,7 @@ static const uint8_t lookup_37[] = {0, 1, 2};
 static const martlet_field fields_38[] = {  // martletpb.CredentialTable
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[112], "authorities", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "certificates", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[197], "tokens", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[201], "tokens", 0},
   {4, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[59], "users", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "requiresTokenRecords", 0},
   {6, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[50], "members", 0},
@@ -425,7 +425,7 @@ static const uint8_t lookup_51[] = {0, 1, 2};
 
 static const martlet_field fields_53[] = {  // martletpb.MemberSettingsRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "version", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[188], "proposed", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[191], "proposed", 0},
 };
 static const uint8_t lookup_53[] = {0, 1, 2};
 
@@ -448,7 +448,7 @@ static const martlet_field fields_55[] = {  // martletpb.RaftBatch
 static const uint8_t lookup_55[] = {0, 1};
 
 static const martlet_field fields_56[] = {  // martletpb.SettingTable
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[188], "settings", 0},
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[191], "settings", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "version", 0},
 };
 static const uint8_t lookup_56[] = {0, 1, 2};

@@ -31,6 +31,30 @@ void   martletpb__member_report__init
   static const Martletpb__MemberReport init_value = MARTLETPB__MEMBER_REPORT__INIT;
   *message = init_value;
 }
+void   martletpb__progress_report__init
+                     (Martletpb__ProgressReport         *message)
+{
+  static const Martletpb__ProgressReport init_value = MARTLETPB__PROGRESS_REPORT__INIT;
+  *message = init_value;
+}
+void   martletpb__link_report__init
+                     (Martletpb__LinkReport         *message)
+{
+  static const Martletpb__LinkReport init_value = MARTLETPB__LINK_REPORT__INIT;
+  *message = init_value;
+}
+void   martletpb__timings__init
+                     (Martletpb__Timings         *message)
+{
+  static const Martletpb__Timings init_value = MARTLETPB__TIMINGS__INIT;
+  *message = init_value;
+}
+void   martletpb__logged_warning__init
+                     (Martletpb__LoggedWarning         *message)
+{
+  static const Martletpb__LoggedWarning init_value = MARTLETPB__LOGGED_WARNING__INIT;
+  *message = init_value;
+}
 void   martletpb__space_report__init
                      (Martletpb__SpaceReport         *message)
 {
@@ -278,7 +302,7 @@ const ProtobufCMessageDescriptor martletpb__cluster_report_response__descriptor 
   (ProtobufCMessageInit) martletpb__cluster_report_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__observed_member__field_descriptors[9] =
+static const ProtobufCFieldDescriptor martletpb__observed_member__field_descriptors[10] =
 {
   {
     "listed",
@@ -388,12 +412,25 @@ static const ProtobufCFieldDescriptor martletpb__observed_member__field_descript
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "recent_starts",
+    10,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__ObservedMember, recent_starts),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__observed_member__field_indices_by_name[] = {
   3,   /* field[3] = failure */
   8,   /* field[8] = failure_kind */
   1,   /* field[1] = is_reachable */
   0,   /* field[0] = listed */
+  9,   /* field[9] = recent_starts */
   2,   /* field[2] = report */
   7,   /* field[7] = runs_etcd */
   4,   /* field[4] = unreachable_seconds */
@@ -403,7 +440,7 @@ static const unsigned martletpb__observed_member__field_indices_by_name[] = {
 static const ProtobufCIntRange martletpb__observed_member__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 9 }
+  { 0, 10 }
 };
 const ProtobufCMessageDescriptor martletpb__observed_member__descriptor =
 {
@@ -413,14 +450,14 @@ const ProtobufCMessageDescriptor martletpb__observed_member__descriptor =
   "Martletpb__ObservedMember",
   "martletpb",
   sizeof(Martletpb__ObservedMember),
-  9,
+  10,
   martletpb__observed_member__field_descriptors,
   martletpb__observed_member__field_indices_by_name,
   1,  martletpb__observed_member__number_ranges,
   (ProtobufCMessageInit) martletpb__observed_member__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[41] =
+static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[43] =
 {
   {
     "leader_ID",
@@ -914,6 +951,30 @@ static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "progress",
+    121,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemberReport, progress),
+    &martletpb__progress_report__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "recent_warnings",
+    122,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Martletpb__MemberReport, n_recent_warnings),
+    offsetof(Martletpb__MemberReport, recent_warnings),
+    &martletpb__logged_warning__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__member_report__field_indices_by_name[] = {
   19,   /* field[19] = advertised_peer_URLs */
@@ -946,9 +1007,11 @@ static const unsigned martletpb__member_report__field_indices_by_name[] = {
   28,   /* field[28] = mismatch */
   12,   /* field[12] = offered_level */
   35,   /* field[35] = operations */
+  41,   /* field[41] = progress */
   5,   /* field[5] = quota_bytes */
   1,   /* field[1] = raft_term */
   37,   /* field[37] = recent_crashes */
+  42,   /* field[42] = recent_warnings */
   21,   /* field[21] = recorded_time */
   24,   /* field[24] = runs_in_pod */
   27,   /* field[27] = safeguards */
@@ -970,7 +1033,7 @@ static const ProtobufCIntRange martletpb__member_report__number_ranges[10 + 1] =
   { 100, 35 },
   { 110, 36 },
   { 120, 40 },
-  { 0, 41 }
+  { 0, 43 }
 };
 const ProtobufCMessageDescriptor martletpb__member_report__descriptor =
 {
@@ -980,11 +1043,358 @@ const ProtobufCMessageDescriptor martletpb__member_report__descriptor =
   "Martletpb__MemberReport",
   "martletpb",
   sizeof(Martletpb__MemberReport),
-  41,
+  43,
   martletpb__member_report__field_descriptors,
   martletpb__member_report__field_indices_by_name,
   10,  martletpb__member_report__number_ranges,
   (ProtobufCMessageInit) martletpb__member_report__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__progress_report__field_descriptors[6] =
+{
+  {
+    "readiness",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__ProgressReport, readiness),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "has_read",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__ProgressReport, has_read),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "syncs",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__ProgressReport, syncs),
+    &martletpb__timings__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "scheduling_delays",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__ProgressReport, scheduling_delays),
+    &martletpb__timings__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "timeouts",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__ProgressReport, timeouts),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "links",
+    6,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Martletpb__ProgressReport, n_links),
+    offsetof(Martletpb__ProgressReport, links),
+    &martletpb__link_report__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__progress_report__field_indices_by_name[] = {
+  1,   /* field[1] = has_read */
+  5,   /* field[5] = links */
+  0,   /* field[0] = readiness */
+  3,   /* field[3] = scheduling_delays */
+  2,   /* field[2] = syncs */
+  4,   /* field[4] = timeouts */
+};
+static const ProtobufCIntRange martletpb__progress_report__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 6 }
+};
+const ProtobufCMessageDescriptor martletpb__progress_report__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.ProgressReport",
+  "ProgressReport",
+  "Martletpb__ProgressReport",
+  "martletpb",
+  sizeof(Martletpb__ProgressReport),
+  6,
+  martletpb__progress_report__field_descriptors,
+  martletpb__progress_report__field_indices_by_name,
+  1,  martletpb__progress_report__number_ranges,
+  (ProtobufCMessageInit) martletpb__progress_report__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__link_report__field_descriptors[3] =
+{
+  {
+    "member_ID",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__LinkReport, member_id),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "round_trips",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__LinkReport, round_trips),
+    &martletpb__timings__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "failure",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__LinkReport, failure),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__link_report__field_indices_by_name[] = {
+  2,   /* field[2] = failure */
+  0,   /* field[0] = member_ID */
+  1,   /* field[1] = round_trips */
+};
+static const ProtobufCIntRange martletpb__link_report__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 3 }
+};
+const ProtobufCMessageDescriptor martletpb__link_report__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.LinkReport",
+  "LinkReport",
+  "Martletpb__LinkReport",
+  "martletpb",
+  sizeof(Martletpb__LinkReport),
+  3,
+  martletpb__link_report__field_descriptors,
+  martletpb__link_report__field_indices_by_name,
+  1,  martletpb__link_report__number_ranges,
+  (ProtobufCMessageInit) martletpb__link_report__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__timings__field_descriptors[5] =
+{
+  {
+    "count",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__Timings, count),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "total_microseconds",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__Timings, total_microseconds),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "max_microseconds",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__Timings, max_microseconds),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "slow_count",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__Timings, slow_count),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "slow_microseconds",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__Timings, slow_microseconds),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__timings__field_indices_by_name[] = {
+  0,   /* field[0] = count */
+  2,   /* field[2] = max_microseconds */
+  3,   /* field[3] = slow_count */
+  4,   /* field[4] = slow_microseconds */
+  1,   /* field[1] = total_microseconds */
+};
+static const ProtobufCIntRange martletpb__timings__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 5 }
+};
+const ProtobufCMessageDescriptor martletpb__timings__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.Timings",
+  "Timings",
+  "Martletpb__Timings",
+  "martletpb",
+  sizeof(Martletpb__Timings),
+  5,
+  martletpb__timings__field_descriptors,
+  martletpb__timings__field_indices_by_name,
+  1,  martletpb__timings__number_ranges,
+  (ProtobufCMessageInit) martletpb__timings__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__logged_warning__field_descriptors[5] =
+{
+  {
+    "message",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__LoggedWarning, message),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "level",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__LoggedWarning, level),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "first_time",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__LoggedWarning, first_time),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "last_time",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__LoggedWarning, last_time),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "count",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__LoggedWarning, count),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__logged_warning__field_indices_by_name[] = {
+  4,   /* field[4] = count */
+  2,   /* field[2] = first_time */
+  3,   /* field[3] = last_time */
+  1,   /* field[1] = level */
+  0,   /* field[0] = message */
+};
+static const ProtobufCIntRange martletpb__logged_warning__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 5 }
+};
+const ProtobufCMessageDescriptor martletpb__logged_warning__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.LoggedWarning",
+  "LoggedWarning",
+  "Martletpb__LoggedWarning",
+  "martletpb",
+  sizeof(Martletpb__LoggedWarning),
+  5,
+  martletpb__logged_warning__field_descriptors,
+  martletpb__logged_warning__field_indices_by_name,
+  1,  martletpb__logged_warning__number_ranges,
+  (ProtobufCMessageInit) martletpb__logged_warning__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor martletpb__space_report__field_descriptors[7] =

@@ -24,6 +24,10 @@ typedef struct Martletpb__ClusterReportRequest Martletpb__ClusterReportRequest;
 typedef struct Martletpb__ClusterReportResponse Martletpb__ClusterReportResponse;
 typedef struct Martletpb__ObservedMember Martletpb__ObservedMember;
 typedef struct Martletpb__MemberReport Martletpb__MemberReport;
+typedef struct Martletpb__ProgressReport Martletpb__ProgressReport;
+typedef struct Martletpb__LinkReport Martletpb__LinkReport;
+typedef struct Martletpb__Timings Martletpb__Timings;
+typedef struct Martletpb__LoggedWarning Martletpb__LoggedWarning;
 typedef struct Martletpb__SpaceReport Martletpb__SpaceReport;
 typedef struct Martletpb__MemoryReport Martletpb__MemoryReport;
 typedef struct Martletpb__HandshakeFailure Martletpb__HandshakeFailure;
@@ -86,10 +90,11 @@ struct  Martletpb__ObservedMember
   ProtobufCBinaryData version;
   protobuf_c_boolean runs_etcd;
   ProtobufCBinaryData failure_kind;
+  uint64_t recent_starts;
 };
 #define MARTLETPB__OBSERVED_MEMBER__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__observed_member__descriptor) \
-    , NULL, 0, NULL, {0,NULL}, 0, 0, {0,NULL}, 0, {0,NULL} }
+    , NULL, 0, NULL, {0,NULL}, 0, 0, {0,NULL}, 0, {0,NULL}, 0 }
 
 
 struct  Martletpb__MemberReport
@@ -146,10 +151,69 @@ struct  Martletpb__MemberReport
   size_t n_failing_tasks;
   ProtobufCBinaryData *failing_tasks;
   Martletpb__SpaceReport *space;
+  Martletpb__ProgressReport *progress;
+  size_t n_recent_warnings;
+  Martletpb__LoggedWarning **recent_warnings;
 };
 #define MARTLETPB__MEMBER_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__member_report__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0, 0,NULL, 0, 0, 0, {0,NULL}, 0, {0,NULL}, {0,NULL}, NULL, NULL, 0, {0,NULL}, NULL, 0,NULL, {0,NULL}, NULL, 0,NULL, 0,NULL, 0, {0,NULL}, {0,NULL}, 0, 0,NULL, NULL, 0,NULL, NULL, 0,NULL, {0,NULL}, 0,NULL, NULL, 0, 0,NULL, 0,NULL, NULL }
+    , 0, 0, 0, 0, 0, 0, 0, 0,NULL, 0, 0, 0, {0,NULL}, 0, {0,NULL}, {0,NULL}, NULL, NULL, 0, {0,NULL}, NULL, 0,NULL, {0,NULL}, NULL, 0,NULL, 0,NULL, 0, {0,NULL}, {0,NULL}, 0, 0,NULL, NULL, 0,NULL, NULL, 0,NULL, {0,NULL}, 0,NULL, NULL, 0, 0,NULL, 0,NULL, NULL, NULL, 0,NULL }
+
+
+struct  Martletpb__ProgressReport
+{
+  ProtobufCMessage base;
+  ProtobufCBinaryData readiness;
+  protobuf_c_boolean has_read;
+  Martletpb__Timings *syncs;
+  Martletpb__Timings *scheduling_delays;
+  uint64_t timeouts;
+  size_t n_links;
+  Martletpb__LinkReport **links;
+};
+#define MARTLETPB__PROGRESS_REPORT__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__progress_report__descriptor) \
+    , {0,NULL}, 0, NULL, NULL, 0, 0,NULL }
+
+
+struct  Martletpb__LinkReport
+{
+  ProtobufCMessage base;
+  uint64_t member_id;
+  Martletpb__Timings *round_trips;
+  ProtobufCBinaryData failure;
+};
+#define MARTLETPB__LINK_REPORT__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__link_report__descriptor) \
+    , 0, NULL, {0,NULL} }
+
+
+struct  Martletpb__Timings
+{
+  ProtobufCMessage base;
+  uint64_t count;
+  uint64_t total_microseconds;
+  uint64_t max_microseconds;
+  uint64_t slow_count;
+  uint64_t slow_microseconds;
+};
+#define MARTLETPB__TIMINGS__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__timings__descriptor) \
+    , 0, 0, 0, 0, 0 }
+
+
+struct  Martletpb__LoggedWarning
+{
+  ProtobufCMessage base;
+  ProtobufCBinaryData message;
+  ProtobufCBinaryData level;
+  int64_t first_time;
+  int64_t last_time;
+  uint64_t count;
+};
+#define MARTLETPB__LOGGED_WARNING__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__logged_warning__descriptor) \
+    , {0,NULL}, {0,NULL}, 0, 0, 0 }
 
 
 struct  Martletpb__SpaceReport
@@ -332,6 +396,18 @@ void   martletpb__observed_member__init
 /* Martletpb__MemberReport methods */
 void   martletpb__member_report__init
                      (Martletpb__MemberReport         *message);
+/* Martletpb__ProgressReport methods */
+void   martletpb__progress_report__init
+                     (Martletpb__ProgressReport         *message);
+/* Martletpb__LinkReport methods */
+void   martletpb__link_report__init
+                     (Martletpb__LinkReport         *message);
+/* Martletpb__Timings methods */
+void   martletpb__timings__init
+                     (Martletpb__Timings         *message);
+/* Martletpb__LoggedWarning methods */
+void   martletpb__logged_warning__init
+                     (Martletpb__LoggedWarning         *message);
 /* Martletpb__SpaceReport methods */
 void   martletpb__space_report__init
                      (Martletpb__SpaceReport         *message);
@@ -382,6 +458,18 @@ typedef void (*Martletpb__ObservedMember_Closure)
 typedef void (*Martletpb__MemberReport_Closure)
                  (const Martletpb__MemberReport *message,
                   void *closure_data);
+typedef void (*Martletpb__ProgressReport_Closure)
+                 (const Martletpb__ProgressReport *message,
+                  void *closure_data);
+typedef void (*Martletpb__LinkReport_Closure)
+                 (const Martletpb__LinkReport *message,
+                  void *closure_data);
+typedef void (*Martletpb__Timings_Closure)
+                 (const Martletpb__Timings *message,
+                  void *closure_data);
+typedef void (*Martletpb__LoggedWarning_Closure)
+                 (const Martletpb__LoggedWarning *message,
+                  void *closure_data);
 typedef void (*Martletpb__SpaceReport_Closure)
                  (const Martletpb__SpaceReport *message,
                   void *closure_data);
@@ -428,6 +516,10 @@ extern const ProtobufCMessageDescriptor martletpb__cluster_report_request__descr
 extern const ProtobufCMessageDescriptor martletpb__cluster_report_response__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__observed_member__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__member_report__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__progress_report__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__link_report__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__timings__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__logged_warning__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__space_report__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__memory_report__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__handshake_failure__descriptor;

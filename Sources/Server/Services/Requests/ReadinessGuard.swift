@@ -6,22 +6,19 @@ import MartletReplica
 import MartletThreads
 import NIOCore
 
-/// Refuses the calls of one event loop that cannot be served because there is no leader, or because this
-/// member is a learner, a standby or damaged. Confined to its event loop; `Sendable` only for the repeated task that calls `checkLeader`,
-/// which runs there, too.
+/// Refuses the calls of one event loop that cannot be served because there is no leader, or because this member lags, or is a learner,
+/// a standby or damaged. Confined to its event loop.
 ///
-/// A call with `hasleader: true` in its metadata fails at once while there is no leader. Running streams with
-/// that metadata are ended when three checks in a row, one every election timeout, have found no leader, as
-/// in etcd. A follower of etcd notices a crashed leader only after an election timeout, and clients end their watches at this error,
-/// so new streams are admitted for that long.
-final class LeadershipGuard: @unchecked Sendable {
+/// A call with `hasleader: true` in its metadata fails at once while there is no leader, and running streams with it end when the
+/// member is `Readiness.leaderless`. A follower of etcd notices a crashed leader only after an election timeout, and clients end
+/// their watches at this error, so new streams are admitted for that long.
+final class ReadinessGuard {
   private let calls: RPCServerLoop
   private let status: PublishedStatus
   private let electionTimeoutNanoseconds: UInt64
   /// Streams with `hasleader: true`. Those that have ended are removed from time to time.
   private var streams: [CallID] = []
-  private var checksWithoutLeader = 0
-  private var streamsMax = LeadershipGuard.streamsMin
+  private var streamsMax = ReadinessGuard.streamsMin
 
   /// The properties of a method that decide whether it can be served.
   struct Rule {
@@ -59,8 +56,6 @@ final class LeadershipGuard: @unchecked Sendable {
     }
   }
 
-  /// How many checks in a row must find no leader for a stream to be ended.
-  static let checksWithoutLeaderMax = 3
   private static let streamsMin = 64
 
   init(_ calls: RPCServerLoop, _ status: PublishedStatus, electionTimeoutNanoseconds: UInt64) {
@@ -79,7 +74,12 @@ final class LeadershipGuard: @unchecked Sendable {
     if status.isLearner && !rule.isForLearner { return call.learnerRefusal }
     // A login needs a leader. This refusal sends the client to another member.
     if status.isLearner, rule.isLogin, !status.hasLeader { return call.learnerRefusal }
-    guard !status.hasLeader, wantsLeader(call) else { return nil }
+    guard wantsLeader(call) else { return nil }
+    // Clients and proxies leave a member whose health check finds no leader. Renewals continue, and watches have their own refusal.
+    if status.progress.isLagging, !rule.isStream {
+      return rule.needsData ? .notExecuted : RPCStatus(.noLeader)
+    }
+    guard !status.hasLeader else { return nil }
     let leaderless: UInt64 = MonotonicTime.now.nanoseconds(since: status.leaderlessSince)
     return rule.isStream && leaderless < electionTimeoutNanoseconds ? nil : RPCStatus(.noLeader)
   }
@@ -98,24 +98,22 @@ final class LeadershipGuard: @unchecked Sendable {
     streamsMax = max(Self.streamsMin, streams.count * 2)
   }
 
-  /// Checks whether there is a leader, and ends the streams that need one. Call it once every election
-  /// timeout.
-  func checkLeader() {
+  /// Ends the streams that require a leader.
+  func endStreams() {
     calls.eventLoop.assertInEventLoop()
-    guard !status.hasLeader else {
-      checksWithoutLeader = 0
-      return
-    }
-    checksWithoutLeader += 1
-    guard checksWithoutLeader >= Self.checksWithoutLeaderMax, !streams.isEmpty else { return }
     let ending = streams
     streams = []
     for id in ending { calls.abort(id, RPCStatus(.noLeader)) }
-    calls.flush()
   }
 }
 
 extension ServerCall {
+  /// Ends a call that a lagging member has not executed, so that its client turns to another member.
+  func sendElsewhere() {
+    askClientToReconnect()
+    finish(.notExecuted)
+  }
+
   /// The status of a call that a learner does not serve. Clients of etcd up to 3.5 turn to another member
   /// only when the code is UNAVAILABLE.
   var learnerRefusal: RPCStatus {

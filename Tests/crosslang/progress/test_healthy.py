@@ -1,0 +1,82 @@
+"""Healthy means that any one member can be stopped now."""
+
+import contextlib
+import subprocess
+import time
+
+import pytest
+from cluster_load import Load, check_linearizable, eventually
+from harness import Cluster, etcdctl
+from progress.failures import Site
+from support import fixtures
+from support.status import Operator
+
+api, sync_program = fixtures.api, fixtures.sync_program
+pytestmark = pytest.mark.slow
+
+
+def test_wait_fails_with_what_is_missing():
+    with Cluster("martlet") as cluster:
+        operator, member = Operator(cluster), cluster.members[2]
+        member.stop()
+        start = time.monotonic()
+        done = operator.run("martletctl status --wait 3s")
+        assert time.monotonic() - start >= 2.5
+        assert done.returncode == 1 and done.stdout.count("Degraded: m3 has been down") == 1, done
+        member.start(wait=False)
+        done = operator.run("martletctl status --wait 100s")
+        assert done.returncode == 0 and done.stdout.startswith("Healthy: 3 of 3"), done
+        assert member.is_healthy()
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("restarts", [2, pytest.param(20, marks=pytest.mark.long)])
+def test_rolling_restarts_over_a_slow_link(api, sync_program, restarts, tmp_path):
+    """Each member has to catch up for several seconds. The next one is stopped as soon as `status` says Healthy."""
+    with Site("martlet", api, sync_program) as site, Load(api, site.members, clients=3) as load:
+        operator = Operator(site)
+        for number in range(restarts):
+            member = site.members[number % 3]
+            site.restart_behind(member, megabytes=4)
+            done = operator.run("martletctl status --wait 110s")
+            assert done.returncode == 0, done.stdout
+            # The others are a quorum only if this one serves. A read does not wait for that, or repeat itself.
+            with api.channel(member) as channel:
+                assert api.grpc.KVStub(channel).Range(api.pb.RangeRequest(key=b"ballast"), timeout=20).count == 1
+            site.switch.heal()
+        load.wait_for_progress()
+        check_linearizable(api, load.stop(), site.members[0], tmp_path / "history")
+
+
+@pytest.mark.root
+def test_a_member_that_cannot_connect_to_its_peers(api, sync_program):
+    """Their connections to it work, which is enough for etcd."""
+    with Site("martlet", api, sync_program) as site:
+        member, operator = site.with_role("follower"), Operator(site)
+        member.stop()
+        with rejecting_own_connections(member):
+            member.start(wait=False)
+            operator.wait_for_problem(f"{member.name} cannot connect to", "in both directions")
+        operator.wait_until_healthy()
+        etcdctl(member, "put", "k", "v", endpoint=f"unix://{member.socket_path}", release="3.5")
+
+
+@contextlib.contextmanager
+def rejecting_own_connections(member):
+    def change(verb: str) -> None:
+        member.namespace.run(lambda: subprocess.run(["ip", "rule", verb, "dport", "2380", "iif", "lo", "prohibit"], check=True))
+    change("add")
+    yield
+    change("del")
+
+
+def test_a_crash_loop_gets_its_own_advice():
+    with Cluster("martlet") as cluster:
+        member = next(member for member in cluster.members if member is not cluster.leader())
+        operator = Operator(cluster)
+        for _ in range(4):
+            member.kill()
+            member.start()
+            eventually("all members are connected", lambda: all(row["state"] == "up" for row in operator.status()["members"]))
+        member.kill()
+        operator.wait_for_problem(f"{member.name} has been down", "times within ten minutes")

@@ -1,0 +1,196 @@
+"""A member that does not keep up sends its clients to the others, and takes them again by itself."""
+
+import concurrent.futures
+import contextlib
+import json
+import queue
+import time
+import urllib.error
+import urllib.request
+
+import grpc
+import pytest
+import sidecars
+from cluster_load import eventually
+from damage import get
+from harness import Cluster, etcdctl, load
+from member_tools import martletctl, wait_for_log
+from support import fixtures, v2
+from support.lagging import WARNING, is_lagging, is_not_executed
+from support.leadership import lead
+from support.load_clients import repeating
+from support.releases import run_release
+from support.slow_sync import FaultyDisk
+from support.status import Operator
+from swift_client.administrator import Administrator
+from swift_client.worker import Worker
+
+api, sync_program = fixtures.api, fixtures.sync_program
+pytestmark = pytest.mark.slow
+
+SECONDS = 60
+REQUIRE_LEADER = [("hasleader", "true")]
+
+
+class Scene(contextlib.ExitStack):
+    """A cluster whose last member is a follower with a disk that can fail."""
+
+    def __init__(self, api, sync_program: str, has_released_peers: bool = False):
+        super().__init__()
+        self.api, self.cluster = api, Cluster("martlet")
+        *self.others, self.member = self.cluster.members
+        for other in self.others if has_released_peers else []:
+            run_release(other)
+        self.disk = FaultyDisk(self.member, sync_program)
+        self.enter_context(self.cluster)
+        lead(api, self.cluster, self.others[0])
+        self.channel = self.enter_context(api.channel(self.member))
+        self.kv, self.leases = api.grpc.KVStub(self.channel), api.grpc.LeaseStub(self.channel)
+        self.administrator = self.enter_context(contextlib.closing(Administrator(api, self.others)))
+
+    def put(self, key: bytes, value: bytes = b"", lease: int = 0):
+        return self.administrator.call("KV/Put", self.api.pb.PutRequest(key=key, value=value, lease=lease))
+
+    def grant(self, seconds: int) -> int:
+        return self.administrator.call("Lease/LeaseGrant", self.api.pb.LeaseGrantRequest(TTL=seconds)).ID
+
+    def watch(self, key: bytes):
+        requests = queue.Queue()
+        requests.put(self.api.pb.WatchRequest(create_request={"key": key}))
+        self.callback(requests.put, None)
+        return self.api.grpc.WatchStub(self.channel).Watch(iter(requests.get, None), timeout=SECONDS)
+
+    @contextlib.contextmanager
+    def lagging(self, fault: str = "full"):
+        with self.disk.being(fault):
+            self.put(b"missed")
+            eventually("the member lags", lambda: is_lagging(self.member))
+            yield
+        eventually("the member takes clients again", lambda: not is_lagging(self.member))
+
+
+@pytest.fixture
+def scene(api, sync_program):
+    with Scene(api, sync_program) as running:
+        yield running
+
+
+def assert_sent_elsewhere(call) -> None:
+    with pytest.raises(grpc.RpcError) as caught:
+        call()
+    assert is_not_executed(caught.value), caught.value
+
+
+@pytest.mark.parametrize(("fault", "has_released_peers"), [
+    ("full", False), ("hung", False), pytest.param("failing", False, marks=pytest.mark.exhaustive),
+    pytest.param("hung", True, marks=pytest.mark.release("0.6.0"))])
+def test_what_ends_and_what_continues(api, stubs, sync_program, fault, has_released_peers):
+    pb = api.pb
+    health_pb, health_grpc = load(stubs, "health/v1", "health")
+    with Scene(api, sync_program, has_released_peers) as scene:
+        member, kv = scene.member, scene.kv
+
+        def health() -> str:
+            response = health_grpc.HealthStub(scene.channel).Check(health_pb.HealthCheckRequest(), timeout=SECONDS)
+            return response.ServingStatus.Name(response.status)
+
+        lease = scene.grant(600)
+        kv.Put(pb.PutRequest(key=b"k", value=b"old"), timeout=SECONDS)
+        watch = scene.watch(b"k")
+        assert next(watch).created and health() == "SERVING"
+        with scene.lagging(fault):
+            assert_sent_elsewhere(lambda: next(watch))
+            assert_sent_elsewhere(lambda: next(scene.watch(b"k")))
+            assert_sent_elsewhere(lambda: kv.Put(pb.PutRequest(key=b"refused"), timeout=SECONDS))
+            assert_sent_elsewhere(lambda: kv.Range(pb.RangeRequest(key=b"k"), timeout=SECONDS))
+            assert_sent_elsewhere(lambda: scene.leases.LeaseTimeToLive(pb.LeaseTimeToLiveRequest(ID=lease), timeout=SECONDS))
+            stale = pb.RangeRequest(key=b"k", serializable=True)
+            assert kv.Range(stale, timeout=SECONDS).kvs[0].value == b"old"
+            assert_sent_elsewhere(lambda: kv.Range(stale, timeout=SECONDS, metadata=REQUIRE_LEADER))
+            for listing in ("limit", "setting"):
+                assert martletctl(member, "--command-timeout=2s", listing, "list", check=False).returncode != 0
+            eventually("gRPC's health check fails", lambda: health() == "NOT_SERVING")
+            assert [get(member, path)[0] for path in ("/health", "/readyz", "/livez")] == [503, 503, 200]
+            Operator(member).wait_for_problem(f"{member.name} cannot write")
+        assert WARNING in member.whole_log()
+        assert kv.Range(pb.RangeRequest(key=b"refused"), timeout=SECONDS).count == 0
+        assert next(scene.watch(b"k")).created
+        eventually("gRPC's health check passes", lambda: health() == "SERVING")
+        Operator(scene.cluster).wait_until_healthy()
+
+
+def test_a_waiting_lock_does_not_block_the_next_contender(scene):
+    import v3lock_pb2 as pb
+    import v3lock_pb2_grpc
+
+    healthy = v3lock_pb2_grpc.LockStub(scene.enter_context(scene.api.patient(scene.others[0])))
+    held = healthy.Lock(pb.LockRequest(name=b"lock", lease=scene.grant(600)), timeout=SECONDS)
+    stuck = v3lock_pb2_grpc.LockStub(scene.channel).Lock.future(pb.LockRequest(name=b"lock", lease=scene.grant(600)))
+    eventually("the contender waits", lambda: scene.administrator.read("lock").count == 2)
+    with scene.lagging():
+        assert stuck.exception(SECONDS).code() == grpc.StatusCode.UNAVAILABLE
+        healthy.Unlock(pb.UnlockRequest(key=held.key), timeout=SECONDS)
+        assert healthy.Lock(pb.LockRequest(name=b"lock", lease=scene.grant(600)), timeout=SECONDS).key
+
+
+def test_a_lease_that_is_renewed_there_survives(scene):
+    lease, requests = scene.grant(5), queue.Queue()
+    scene.put(b"leased/k", lease=lease)
+    responses = scene.leases.LeaseKeepAlive(iter(requests.get, None), timeout=SECONDS)
+    scene.callback(requests.put, None)
+    renewal = scene.api.pb.LeaseKeepAliveRequest(ID=lease)
+    with repeating(lambda: requests.put(renewal), pause=0.5), scene.lagging():
+        end = time.monotonic() + 7
+        while time.monotonic() < end:
+            assert next(responses).TTL == 5
+        assert scene.administrator.read("leased").count == 1
+
+
+def test_the_v2_api(scene):
+    member = scene.member
+    index = v2.write(member, "/k", value="old")["modifiedIndex"]
+    url = f"http://{member.endpoint}/v2/keys/k?wait=true&waitIndex={index + 1}"
+    with urllib.request.urlopen(url, timeout=SECONDS) as waiting, scene.lagging():
+        assert "action" not in json.loads(waiting.read() or "{}")
+        with pytest.raises(urllib.error.HTTPError, match="503"):
+            urllib.request.urlopen(url, timeout=SECONDS)
+        assert v2.ask(member, "PUT", "/k", value="refused")[0] >= 500
+        assert v2.ask(member, "GET", "/k")[1]["node"]["value"] == "old"
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        event = pool.submit(lambda: json.load(urllib.request.urlopen(url, timeout=SECONDS)))
+        v2.write(member, "/k", value="new")
+        assert event.result()["node"]["value"] == "new"
+
+
+@pytest.mark.parametrize("relay", [sidecars.gateway, sidecars.proxy], ids=["gateway", "proxy"])
+def test_clients_behind_a_relay_follow(scene, relay, tmp_path):
+    """Each member is the first endpoint of one relay."""
+    endpoints, workers = [member.endpoint for member in scene.cluster.members], []
+    for number in range(3):
+        sidecar = scene.enter_context(relay(*endpoints[number:], *endpoints[:number]))
+        for name in "abc":
+            workers.append(scene.enter_context(contextlib.closing(Worker(f"{name}{number}", [sidecar.endpoint], tmp_path))))
+            workers[-1].send("probe app/probe")
+            workers[-1].wait_for("put")
+    assert "\netcd_debugging_mvcc_watcher_total 0\n" not in get(scene.member, "/metrics")[1]
+    with scene.lagging():
+        scene.put(b"app/probe", b"during")
+        for worker in workers:
+            eventually(f"{worker.name} gets the event", lambda worker=worker: worker.latest("event") == "during")
+            worker.wait_for("put", len(worker.reports("put")) + 2)
+    assert not [worker.reports("failed", "lost") for worker in workers if worker.reports("failed", "lost")]
+
+
+def test_a_client_with_a_password_follows(scene):
+    scene.administrator.enable_authentication()
+    with scene.lagging():
+        for number in range(6):
+            etcdctl(scene.member, "--user=app:secret", "put", "app/k", str(number), endpoint=scene.cluster.endpoints, release="3.4")
+
+
+@pytest.mark.exhaustive
+def test_a_leader_whose_disk_fails_is_replaced(api, scene):
+    lead(api, scene.cluster, scene.member)
+    with scene.lagging("failing"):
+        scene.put(b"k")
+    wait_for_log(scene.member, "accepts clients again")

@@ -1,0 +1,79 @@
+"""No wait of a member is endless, and a lack of threads does not end it."""
+
+import pathlib
+import subprocess
+
+import grpc
+import pytest
+from cluster_load import eventually
+from damage import get
+from harness import Cluster, Member, etcdctl
+from member_tools import martletctl
+from support import fixtures, preload
+from support.slow_sync import FaultyDisk
+from support.status import Operator
+
+api, sync_program = fixtures.api, fixtures.sync_program
+pytestmark = pytest.mark.slow
+
+
+def test_internal_reads_time_out(api):
+    """Without a quorum, the member cannot send these calls elsewhere."""
+    import limits_pb2
+    import limits_pb2_grpc
+    import settings_pb2
+    import settings_pb2_grpc
+
+    with Cluster("martlet") as cluster, api.channel(member := cluster.members[0]) as channel:
+        lease = api.grpc.LeaseStub(channel).LeaseGrant(api.pb.LeaseGrantRequest(TTL=600), timeout=60).ID
+        for other in cluster.members[1:]:
+            other.kill()
+        calls = [api.grpc.LeaseStub(channel).LeaseTimeToLive.future(api.pb.LeaseTimeToLiveRequest(ID=lease)),
+                 limits_pb2_grpc.LimitsStub(channel).ListLimits.future(limits_pb2.ListLimitsRequest()),
+                 settings_pb2_grpc.SettingsStub(channel).ListSettings.future(settings_pb2.ListSettingsRequest())]
+        for call in calls:
+            assert call.exception(60).code() == grpc.StatusCode.UNAVAILABLE
+        assert get(member, "/livez")[0] == 200
+
+
+@pytest.mark.exhaustive
+def test_a_stop_on_a_hung_disk_ends(sync_program):
+    member = Member("martlet")
+    disk = FaultyDisk(member, sync_program)
+    with member:
+        etcdctl(member, "put", "k", "v")
+        with disk.being("hung"):
+            member.process.terminate()
+            assert member.process.wait(90) == 1
+        assert "has not stopped in time" in member.whole_log()
+        assert etcdctl(member.start(), "get", "k").stdout == "k\nv\n"
+
+
+def test_a_member_survives_a_lack_of_threads(tmp_path):
+    file, member = tmp_path / "no-threads", Member("martlet")
+    prefix = preload.words(pathlib.Path(__file__).with_name("no_threads.c"), NO_THREADS_FILE=file)
+    member.command = lambda command=member.command: [*prefix, *command()]
+    with member:
+        Operator(member).wait_until_healthy()
+        file.touch()
+
+        def use() -> bool:
+            assert get(member, "/metrics")[0] == 200
+            martletctl(member, "status", check=False)
+            etcdctl(member, "put", "k", "v")
+            return member.process.poll() is not None or file.stat().st_size >= 5
+        eventually("several threads fail to start", use)
+        assert member.process.poll() is None, member.log()
+        file.unlink()
+        assert Operator(member).wait_until_healthy()["members"][0]["report"]["disk_free_bytes"] > 0
+
+
+def test_a_start_without_threads_fails_with_a_message(tmp_path):
+    file, member = tmp_path / "no-threads", Member("martlet")
+    file.touch()
+    prefix = preload.words(pathlib.Path(__file__).with_name("no_threads.c"), NO_THREADS_FILE=file)
+    try:
+        done = subprocess.run([*prefix, *member.command()], capture_output=True, text=True, timeout=60, check=False)
+    finally:
+        member.close()
+    assert done.returncode == 1 and "thread" in done.stderr and "crashed" not in done.stderr, done
