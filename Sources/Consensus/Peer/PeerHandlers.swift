@@ -47,6 +47,9 @@ package struct PeerHandlers: Sendable {
   /// called even if the replica takes no more messages.
   package var applied: @Sendable (MemberID, LogIndex, _ isProbe: Bool) -> Void = { _, _, _ in }
 
+  /// The round trips to a peer are slow, while its own to the peers in `near` are fast. Repeated with each probe.
+  package var distant: @Sendable (MemberID, _ near: [MemberID]) -> Void = { _, _ in }
+
   /// A peer's clock differs by more than a second from this member's. Repeated while it lasts.
   package var clockDrifts: @Sendable (MemberID, ClockDrift) -> Void = { _, _ in }
 

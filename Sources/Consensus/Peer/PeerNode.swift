@@ -125,6 +125,7 @@ final class PeerNode: Sendable {
       received: SystemTime.wallNanoseconds,
       roundTripNanoseconds: roundTrip
     )
+    peer.traffic.distance.withLock { $0.note(nanoseconds: roundTrip) }
     inspect(state)
     peer.traffic.roundTrips.withLock { $0.note(nanoseconds: roundTrip) }
     peer.traffic.recentRoundTrips.withLock {

@@ -22,7 +22,8 @@ package final class PeerTraffic: Sendable {
   package let snapshotReceiveFailures = Atomic<Int>(0)
   /// The round-trip times of short calls, which are made every few seconds while the peer is connected.
   package let roundTrips = Mutex(BucketHistogram(bounds: .doubling(from: 0.0001, count: 16)))
-  let recentRoundTrips = Mutex(RecentDurations(slowMilliseconds: 200))
+  let recentRoundTrips = Mutex(RecentDurations(slowMilliseconds: PeerDistance.slowMilliseconds))
+  let distance = Mutex(PeerDistance())
   /// The durations of snapshots that were sent, and received, completely.
   package let snapshotSendTimes = Mutex(BucketHistogram(bounds: .doubling(from: 0.1, count: 10)))
   package let snapshotReceiveTimes = Mutex(BucketHistogram(bounds: .doubling(from: 0.1, count: 10)))

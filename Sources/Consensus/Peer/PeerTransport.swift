@@ -61,7 +61,7 @@ package final class PeerTransport: Sendable {
 
   /// The messages of peers are little work, so one thread is enough and the cores stay free for others.
   /// `ReturnStreams` relies on it, since incoming and outgoing streams share it.
-  private static let threadCount = 1
+  package static let threadCount = 1
 
   /// Creates a transport that does not listen or connect yet. `httpHandler` answers requests on the
   /// peer port that are not gRPC.
@@ -271,6 +271,15 @@ package final class PeerTransport: Sendable {
     traffic(with: id)?.recentRoundTrips.withLock { $0.summary(now: Self.now) }
   }
 
+  /// The connected peers whose round trips are fast.
+  package var nearPeers: [MemberID] {
+    let nodes: [PeerNode] = state.withLock { Array($0.nodes.values) }
+    return nodes.filter {
+      $0.connectedSince != nil && $0.peer.traffic.distance.withLock { $0.isNear }
+    }
+    .map(\.peer.id)
+  }
+
   /// How often the round-trip time to each peer is measured, and its clock compared.
   private static let probeInterval = Duration.seconds(3)
   static let probeTimeout = TimeAmount.seconds(3)
@@ -284,6 +293,8 @@ package final class PeerTransport: Sendable {
           let drift = await node.probe(timeout: Self.probeTimeout) { state in
             self.learnPeers(from: state)
             handlers.applied(node.peer.id, LogIndex(state.appliedIndex), true)
+            guard node.peer.traffic.distance.withLock({ $0.isFar }) else { return }
+            handlers.distant(node.peer.id, state.nearPeerIDs.map { MemberID($0) })
           }
           if let drift { handlers.clockDrifts(node.peer.id, drift) }
         }

@@ -17,6 +17,7 @@ import MartletServices
 import MartletStandby
 package import MartletStartup
 import MartletTelemetry
+import MartletThreads
 import NIOCore
 import NIOPosix
 
@@ -40,9 +41,25 @@ struct MemberLauncher: Sendable {
   let levelControl: LogLevelControl?
   let whenOpen: EmbeddedMember.OpenHandler
 
+  /// SwiftNIO traps if it cannot create a thread. So its threads come before the member's own, and after a trial that can fail.
+  private static func createEventLoops() throws(ThreadError) {
+    let counts: [Int] = [PeerTransport.threadCount, OverloadLimits.eventLoopCount]
+    let end = Mailbox<Void>()
+    let trial: [WorkerThread] = try WorkerThread.pool(
+      of: counts.reduce(0, +),
+      name: { "martlet-trial-\($0)" },
+      stop: end.close
+    ) { _ in _ = end.takeOne() }
+    end.close()
+    for thread in trial { thread.join() }
+    for group in counts.map(ReusableEventLoops.acquire) { ReusableEventLoops.release(group) }
+  }
+
   /// Returns once the member serves clients. `diagnosis` is the damage that has ended its previous run in this process.
   func launch(after diagnosis: Diagnosis?) async throws -> ServingMember {
     var diagnosis = diagnosis
+    // A later run reuses the event loops of the first.
+    if diagnosis == nil { try Self.createEventLoops() }
     while true {
       let runtime = try await makeRuntime(after: diagnosis)
       whenOpen(runtime.local, runtime.context.registrar)

@@ -62,6 +62,7 @@ extension RunningMember {
     handlers.selfIsReplaced = { fatal.fail(place.noteRival(hasReplacedThis: true)) }
     handlers.offered = { mailbox.post(.offered($0, $1)) }
     handlers.priority = { mailbox.post(.priority($0, $1)) }
+    handlers.distant = { mailbox.post(.distant($0, near: $1)) }
     handlers.down = { mailbox.post(.down($0)) }
     handlers.portUnreachable = {
       // Followers need the leader's port to renew leases. Only a leader has anything to do here.

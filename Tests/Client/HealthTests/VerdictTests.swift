@@ -161,7 +161,7 @@ import Testing
     ),
     Row(
       "Degraded: b is 49990 entries behind",
-      [],
+      ["martletctl status --wait 10m"],
       three { $0.members[1].report?.appliedIndex = 10 }
     ),
     Row(

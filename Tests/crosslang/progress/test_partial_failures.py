@@ -3,7 +3,7 @@
 import time
 
 import pytest
-from cluster_load import eventually
+from cluster_load import eventually, leader_among
 from progress.failures import FAULTS, Site
 from support import fixtures
 from support.status import Operator
@@ -45,6 +45,8 @@ def test_clients_proceed_and_status_names_the_cause(api, sync_program, go_worker
             with site.fault(fault, victim):
                 time.sleep(ONSET_SECONDS)
                 eventually("the cause comes first", names_the_cause, pause=0.5)
+                if fault == "slow link":
+                    leader_among(api, site.others(victim), but=victim)
                 # As in etcd, a member that is cut off cannot know that the others go on, and keeps the watches that
                 # do not require a leader. Those of Go's mutex do not.
                 for _ in range(2):

@@ -1,7 +1,7 @@
 """No wait of a member is endless, and a lack of threads does not end it."""
 
+import contextlib
 import pathlib
-import subprocess
 
 import grpc
 import pytest
@@ -49,31 +49,40 @@ def test_a_stop_on_a_hung_disk_ends(sync_program):
         assert etcdctl(member.start(), "get", "k").stdout == "k\nv\n"
 
 
-def test_a_member_survives_a_lack_of_threads(tmp_path):
-    file, member = tmp_path / "no-threads", Member("martlet")
-    prefix = preload.words(pathlib.Path(__file__).with_name("no_threads.c"), NO_THREADS_FILE=file)
+def with_thread_limit(file: pathlib.Path) -> Member:
+    member = Member("martlet")
+    prefix = preload.words(pathlib.Path(__file__).with_name("thread_limit.c"), THREADS_MAX_FILE=file)
     member.command = lambda command=member.command: [*prefix, *command()]
-    with member:
+    return member
+
+
+def test_a_member_survives_a_lack_of_threads(tmp_path):
+    file = tmp_path / "limit"
+    with with_thread_limit(file) as member:
         Operator(member).wait_until_healthy()
-        file.touch()
+        file.write_text("0 ")
 
         def use() -> bool:
             assert get(member, "/metrics")[0] == 200
             martletctl(member, "status", check=False)
             etcdctl(member, "put", "k", "v")
-            return member.process.poll() is not None or file.stat().st_size >= 5
+            return member.process.poll() is not None or file.stat().st_size >= 8
         eventually("several threads fail to start", use)
         assert member.process.poll() is None, member.log()
         file.unlink()
         assert Operator(member).wait_until_healthy()["members"][0]["report"]["disk_free_bytes"] > 0
 
 
-def test_a_start_without_threads_fails_with_a_message(tmp_path):
-    file, member = tmp_path / "no-threads", Member("martlet")
-    file.touch()
-    prefix = preload.words(pathlib.Path(__file__).with_name("no_threads.c"), NO_THREADS_FILE=file)
-    try:
-        done = subprocess.run([*prefix, *member.command()], capture_output=True, text=True, timeout=60, check=False)
-    finally:
-        member.close()
-    assert done.returncode == 1 and "thread" in done.stderr and "crashed" not in done.stderr, done
+@pytest.mark.exhaustive
+def test_a_start_with_too_few_threads_fails_with_a_message(tmp_path):
+    """With fewer than these, Swift's runtime waits for its own."""
+    file = tmp_path / "limit"
+    for limit in range(8, 200):
+        file.write_text(f"{limit} ")
+        with contextlib.closing(with_thread_limit(file)) as member:
+            member.start(wait=False)
+            eventually("the start ends", lambda member=member: member.process.poll() is not None or member.is_healthy())
+            if member.process.poll() is None:
+                break
+            assert member.process.returncode == 1 and "cannot start the thread" in member.log(), (limit, member.log())
+    assert 8 < limit < 199

@@ -1,7 +1,7 @@
 import MartletBase
 import MartletRaft
 
-/// Decides when a leader hands over to a voter with a higher priority. Times are in ticks.
+/// Decides when a leader hands over to a voter with a higher priority, or with faster links. Times are in ticks.
 ///
 /// A voter must first be healthy for a while. That period doubles with each setback, which is a failed transfer to it or a
 /// loss of its leadership, so a member that keeps failing causes ever fewer elections. Followers count setbacks too, since one of
@@ -40,10 +40,12 @@ struct LeaderPreference {
   private var unreportedTransferee: MemberID?
   private var pin = (term: Term.zero, until: UInt64(0))
   private var abstainsUntil: UInt64 = 0
+  var distantPeers: DistantPeers
 
   init(_ configuration: ReplicaConfiguration) {
     ownPriority = configuration.leaderPriority
     timeoutTicks = UInt64(configuration.raft.electionTimeoutTicks)
+    distantPeers = DistantPeers(electionTimeoutTicks: configuration.raft.electionTimeoutTicks)
   }
 
   /// How many of the connected `voters` come before the member `own`, by priority and then by ID.
@@ -79,6 +81,8 @@ struct LeaderPreference {
   /// Notes that an operator has chosen this member as the leader of `term`.
   mutating func pin(term: Term, tick: UInt64) { pin = (term, tick + Period.pin * timeoutTicks) }
 
+  private func isPinned(term: Term, tick: UInt64) -> Bool { pin.term == term && tick < pin.until }
+
   mutating func abstain(tick: UInt64) { abstainsUntil = tick + Period.abstention * timeoutTicks }
 
   func isAbstaining(tick: UInt64) -> Bool { tick < abstainsUntil }
@@ -112,10 +116,22 @@ struct LeaderPreference {
         best = (peer.id, priority)
       }
     }
-    guard pin.term != term || tick >= pin.until else { return nil }
+    guard !isPinned(term: term, tick: tick) else { return nil }
     attempt = best.id
     if best.id != nil { unreportedTransferee = best.id }
     return best.id
+  }
+
+  /// The voter to which a leader with slow links must transfer now. An operator's choice and priorities take precedence.
+  func nearerVoter(among progress: [Progress], term: Term, tick: UInt64) -> MemberID? {
+    guard !isPinned(term: term, tick: tick), !isAbstaining(tick: tick) else { return nil }
+    let better: [MemberID] = distantPeers.betterLeaders(
+      among: progress.filter { !$0.isLearner }.map(\.id)
+    )
+    return progress.first { peer in
+      better.contains(peer.id) && peer.isFitToLead
+        && priorities[peer.id].map { $0 >= ownPriority } == true
+    }?.id
   }
 
   /// Returns the target if `check` has chosen one since the last call.

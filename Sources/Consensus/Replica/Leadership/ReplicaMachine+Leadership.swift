@@ -1,7 +1,7 @@
 package import MartletBase
 import MartletRaft
 
-// Changes of leadership: on request, before a stop, by priority, and because the disk hangs or the leader is down.
+// Changes of leadership: on request, before a stop, by priority, and because of a hung disk, slow links or a leader that is down.
 extension ReplicaMachine {
   /// Begins to transfer leadership to `target`, which then keeps it for a while regardless of priorities. Without a
   /// target, this member gives up its leadership to `transferCandidate`, and declines it for a while.
@@ -37,6 +37,20 @@ extension ReplicaMachine {
     preference.note(priority: nil, of: id)
     let rank = preference.rank(of: configuration.memberID, among: confState.voters)
     return raft.reportDown(id, rank: rank)
+  }
+
+  /// Reports that the round trips to a peer are slow, while its own to the members in `near` are fast. Returns the target if this
+  /// member begins to transfer leadership because of that.
+  package func peerIsDistant(_ id: MemberID, near: [MemberID]) -> MemberID? {
+    guard raft.role == .leader, raft.transferee == .none else { return nil }
+    preference.distantPeers.note(id, near: near, tick: tickCount)
+    guard
+      let target = preference.nearerVoter(among: raft.progress, term: raft.term, tick: tickCount)
+    else { return nil }
+    // That also limits the attempts, during which writes wait.
+    preference.abstain(tick: tickCount)
+    raft.transferLeadership(to: target)
+    return target
   }
 
   /// Called with each tick. A follower says whether it is fit to lead, and a leader hands over if it lags, or to a preferred voter.

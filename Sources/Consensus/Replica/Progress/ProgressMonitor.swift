@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletInjection
 package import MartletRaft
 
 /// Decides whether a member keeps up with its cluster. It compares applied indexes, so the cause of a delay does not matter.
@@ -30,6 +31,7 @@ package struct ProgressMonitor: Sendable {
   private static let intervalMax: UInt64 = 430_000_000
   /// The delay that is tolerated beyond an election timeout. It is well below the timeout of a write, which has five seconds.
   private static let graceNanoseconds: UInt64 = 3_000_000_000
+  private static let peersMax: Int = 256
 
   /// The time between two reviews.
   package let interval: UInt64
@@ -63,8 +65,6 @@ package struct ProgressMonitor: Sendable {
       reports.append((peer, applied))
     }
   }
-
-  private static let peersMax: Int = 256
 
   /// Call it every `interval`. Further calls in between do nothing.
   package mutating func review(_ seen: Observation, isVoter: (MemberID) -> Bool, now: UInt64) {
@@ -103,7 +103,7 @@ package struct ProgressMonitor: Sendable {
     // The peer that has set the target may be gone, or may have lied.
     let next = Target(index: min(target?.index ?? reported, reported), age: target?.age ?? 0)
     target = next
-    if next.age >= patience || seen.hasLogFailed { isLagging = true }
+    if next.age >= patience || seen.hasLogFailed { isLagging = !InjectedBug.lagUnnoticed.isOn }
   }
 }
 

@@ -924,6 +924,8 @@ extension Martletpb {
     public var locations: [Martletpb.MemberLocation] = []
     /// The response to a request with a claim. Absent in releases up to 0.4.0.
     public var holderReport: Martletpb.HolderReport? = nil
+    /// The connected peers to which the member's round trips are fast. Empty in releases up to 0.6.0.
+    public var nearPeerIDs: [UInt64] = []
     /// The setting `require-encryption`: a member without a key must not start for the first time.
     public var requiresEncryption: Bool = false
 
@@ -941,6 +943,7 @@ extension Martletpb {
       v2Offer: Martletpb.V2Offer? = nil,
       locations: [Martletpb.MemberLocation] = [],
       holderReport: Martletpb.HolderReport? = nil,
+      nearPeerIDs: [UInt64] = [],
       requiresEncryption: Bool = false
     ) {
       self.clusterID = clusterID
@@ -955,6 +958,7 @@ extension Martletpb {
       self.v2Offer = v2Offer
       self.locations = locations
       self.holderReport = holderReport
+      self.nearPeerIDs = nearPeerIDs
       self.requiresEncryption = requiresEncryption
     }
 
@@ -1028,6 +1032,11 @@ extension Martletpb.ClusterStateResponse {
       return Martletpb.HolderReport.View(raw: pointer)
     }
 
+    /// The connected peers to which the member's round trips are fast. Empty in releases up to 0.6.0.
+    @inlinable public var nearPeerIDs: UnsafeBufferPointer<UInt64> {
+      UnsafeBufferPointer(reading: UnsafeRawPointer(raw.pointee.near_peer_ids), count: raw.pointee.n_near_peer_ids)
+    }
+
     /// The setting `require-encryption`: a member without a key must not start for the first time.
     @inlinable public var requiresEncryption: Bool { raw.pointee.requires_encryption != 0 }
   }
@@ -1047,6 +1056,7 @@ extension Martletpb.ClusterStateResponse: WireMessage {
     v2Offer = view.v2Offer.map { Martletpb.V2Offer($0) }
     locations = view.locations.map { Martletpb.MemberLocation($0) }
     holderReport = view.holderReport.map { Martletpb.HolderReport($0) }
+    nearPeerIDs = Array(view.nearPeerIDs)
     requiresEncryption = view.requiresEncryption
   }
 
@@ -1067,6 +1077,8 @@ extension Martletpb.ClusterStateResponse: WireMessage {
     raw.pointee.n_locations = locations.count
     raw.pointee.locations = arena.copy(locations)
     if let holderReport { raw.pointee.holder_report = holderReport.build(in: arena) }
+    raw.pointee.n_near_peer_ids = nearPeerIDs.count
+    raw.pointee.near_peer_ids = arena.copy(nearPeerIDs, as: UInt64.self)
     raw.pointee.requires_encryption = requiresEncryption ? 1 : 0
     return raw
   }

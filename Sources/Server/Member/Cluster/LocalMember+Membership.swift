@@ -62,6 +62,7 @@ extension LocalMember {
     state.appliedIndex = current.applied.rawValue
     state.clock = SystemTime.wallNanoseconds
     state.locations = peers.locations
+    state.nearPeerIDs = peers.nearPeers.map(\.rawValue)
     state.requiresEncryption = status.settings.requiresEncryption
     return state
   }

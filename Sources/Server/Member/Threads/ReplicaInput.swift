@@ -48,6 +48,8 @@ extension ReplicaThread {
     case priority(MemberID, Int?)
     /// See `ReplicaMachine.peerIsDown`.
     case down(MemberID)
+    /// See `ReplicaMachine.peerIsDistant`.
+    case distant(MemberID, near: [MemberID])
     /// See `ReplicaMachine.isLagging`.
     case lagging(Bool)
     /// Whether the snapshot that Raft wanted to send to the member was delivered.
@@ -167,7 +169,8 @@ extension ReplicaThread.Input {
     case .flushAll(let completion), .finish(let completion): completion(.failure(.stopped))
     // No caller waits for the result of these.
     case .ownProposals, .agreedVersion, .log, .flusher, .peerMessages,
-      .unreachable, .connected, .offered, .priority, .down, .lagging, .snapshotSent, .resume, .stop:
+      .unreachable, .connected, .offered, .priority, .down, .distant, .lagging, .snapshotSent,
+      .resume, .stop:
       break
     }
   }

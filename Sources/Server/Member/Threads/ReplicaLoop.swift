@@ -197,6 +197,8 @@ final class ReplicaLoop: @unchecked Sendable {
       machine.peer(peer, hasPriority: priority)
     case .down(let peer):
       if machine.peerIsDown(peer) { noteFailover(from: peer) }
+    case .distant(let peer, let near):
+      if let target = machine.peerIsDistant(peer, near: near) { transfers.followNearer(target) }
     case .lagging(let isLagging):
       machine.isLagging = isLagging
     case .snapshotSent(let peer, let isDelivered):

@@ -46,6 +46,15 @@ struct TransferWaiters {
     follow(target, patienceNanoseconds: Self.preferredPatienceNanoseconds) { _ in }
   }
 
+  /// The same for a transfer because of this member's slow links.
+  mutating func followNearer(_ target: MemberID) {
+    logger.warning(
+      "this leader's links to the others are slow, and theirs are fast; transferring leadership",
+      metadata: ["remote-peer-id": "\(target)"]
+    )
+    follow(target, patienceNanoseconds: Self.preferredPatienceNanoseconds) { _ in }
+  }
+
   private static let preferredPatienceNanoseconds: UInt64 = 5_000_000_000
 
   private mutating func follow(

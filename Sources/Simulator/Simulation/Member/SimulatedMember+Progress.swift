@@ -1,5 +1,4 @@
 import MartletBase
-import MartletInjection
 import MartletMembership
 import MartletRaft
 import MartletReplica
@@ -33,7 +32,7 @@ extension SimulatedMember {
     ticksSinceReview += 1
     if ticksSinceReview == Self.ticksPerReview {
       ticksSinceReview = 0
-      if !InjectedBug.lagUnnoticed.isOn { reviewProgress() }
+      reviewProgress()
     }
     try checkWatchesAreServed()
   }

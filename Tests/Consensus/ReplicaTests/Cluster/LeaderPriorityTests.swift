@@ -98,4 +98,46 @@ struct LeaderPriorityTests {
     #expect(ticksUntilLeads(high, limit: 600) == nil)
     #expect(ticksUntilLeads(high, limit: 70) != nil)
   }
+
+  /// Tells the leader that both peers are far, and returns the target of its transfer.
+  private func reportDistance(
+    to leader: DirectCluster.Node,
+    areNearEachOther: Bool = true,
+    ticksBetween: Int = 1
+  ) -> MemberID? {
+    let peers = cluster.ids.filter { $0 != leader.machine.status.leader }
+    #expect(leader.machine.peerIsDistant(peers[0], near: areNearEachOther ? [peers[1]] : []) == nil)
+    cluster.pass(ticks: ticksBetween)
+    defer { cluster.settle() }
+    return leader.machine.peerIsDistant(peers[1], near: areNearEachOther ? [peers[0]] : [])
+  }
+
+  @Test func aLeaderWithSlowLinksHandsOverToAVoterWithFastOnes() throws {
+    cluster.connect(priorities: [0, 0, 0])
+    #expect(reportDistance(to: low, areNearEachOther: false) == nil)
+    cluster.pass(ticks: 20)
+    #expect(reportDistance(to: low, ticksBetween: 20) == nil, "one link at a time was slow")
+    cluster.pass(ticks: 20)
+    let target = try #require(reportDistance(to: low))
+    #expect(cluster.leader !== low && low.machine.status.leader == target)
+  }
+
+  @Test func slowLinksOverrideNeitherAPriorityNorAnOperator() throws {
+    try #require(ticksUntilLeads(high, limit: 100) != nil)
+    cluster.pass(ticks: 15)
+    #expect(reportDistance(to: high) == nil)
+    #expect(high.machine.transferLeadership(to: cluster.ids[0]) != nil)
+    cluster.pass(ticks: 15)
+    #expect(reportDistance(to: low) == nil && cluster.leader === low)
+  }
+
+  @Test func aFailedTransferForSlowLinksIsNotRepeatedSoon() {
+    cluster.connect(priorities: [0, 0, 0])
+    cluster.isLost = { $0.kind == .timeoutNow }
+    #expect(reportDistance(to: low) != nil)
+    cluster.pass(ticks: 100)
+    #expect(reportDistance(to: low) == nil)
+    cluster.pass(ticks: 600)
+    #expect(reportDistance(to: low) != nil)
+  }
 }

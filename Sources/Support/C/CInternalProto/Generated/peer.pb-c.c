@@ -953,7 +953,7 @@ const ProtobufCMessageDescriptor martletpb__holder_report__descriptor =
   (ProtobufCMessageInit) martletpb__holder_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__cluster_state_response__field_descriptors[13] =
+static const ProtobufCFieldDescriptor martletpb__cluster_state_response__field_descriptors[14] =
 {
   {
     "cluster_ID",
@@ -1100,6 +1100,18 @@ static const ProtobufCFieldDescriptor martletpb__cluster_state_response__field_d
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "near_peer_IDs",
+    23,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_UINT64,
+    offsetof(Martletpb__ClusterStateResponse, n_near_peer_ids),
+    offsetof(Martletpb__ClusterStateResponse, near_peer_ids),
+    NULL,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_PACKED,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "requires_encryption",
     80,
     PROTOBUF_C_LABEL_NONE,
@@ -1122,8 +1134,9 @@ static const unsigned martletpb__cluster_state_response__field_indices_by_name[]
   10,   /* field[10] = locations */
   1,   /* field[1] = member_ID */
   4,   /* field[4] = members */
+  12,   /* field[12] = near_peer_IDs */
   5,   /* field[5] = removed_IDs */
-  12,   /* field[12] = requires_encryption */
+  13,   /* field[13] = requires_encryption */
   2,   /* field[2] = server_version */
   9,   /* field[9] = v2_offer */
 };
@@ -1131,8 +1144,8 @@ static const ProtobufCIntRange martletpb__cluster_state_response__number_ranges[
 {
   { 1, 0 },
   { 20, 9 },
-  { 80, 12 },
-  { 0, 13 }
+  { 80, 13 },
+  { 0, 14 }
 };
 const ProtobufCMessageDescriptor martletpb__cluster_state_response__descriptor =
 {
@@ -1142,7 +1155,7 @@ const ProtobufCMessageDescriptor martletpb__cluster_state_response__descriptor =
   "Martletpb__ClusterStateResponse",
   "martletpb",
   sizeof(Martletpb__ClusterStateResponse),
-  13,
+  14,
   martletpb__cluster_state_response__field_descriptors,
   martletpb__cluster_state_response__field_indices_by_name,
   3,  martletpb__cluster_state_response__number_ranges,

@@ -295,9 +295,10 @@ static const martlet_field fields_35[] = {  // martletpb.ClusterStateResponse
   {20, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[60], "v2Offer", 0},
   {21, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[51], "locations", 0},
   {22, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[44], "holderReport", 0},
+  {23, MARTLET_UINT64, 1, 0, NULL, "nearPeerIDs", 0},
   {80, MARTLET_BOOL, 0, 0, NULL, "requiresEncryption", 0},
 };
-static const uint8_t lookup_35[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 10, 11, 12, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 13};
+static const uint8_t lookup_35[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 10, 11, 12, 13, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 14};
 
 static const martlet_field fields_36[] = {  // martletpb.CredentialChange
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
@@ -709,7 +710,7 @@ const martlet_message martlet_internal_messages[87] = {
   {&martletpb__backup_writer__descriptor, fields_32, lookup_32, 4, 3},
   {&martletpb__check_setting_response__descriptor, fields_33, lookup_33, 2, 1},
   {&martletpb__cluster_state_request__descriptor, fields_34, lookup_34, 4, 3},
-  {&martletpb__cluster_state_response__descriptor, fields_35, lookup_35, 81, 13},
+  {&martletpb__cluster_state_response__descriptor, fields_35, lookup_35, 81, 14},
   {&martletpb__credential_change__descriptor, fields_36, lookup_36, 14, 13},
   {&martletpb__credential_receipt__descriptor, fields_37, lookup_37, 3, 2},
   {&martletpb__credential_table__descriptor, fields_38, lookup_38, 8, 7},

@@ -216,11 +216,13 @@ struct  Martletpb__ClusterStateResponse
   size_t n_locations;
   Martletpb__MemberLocation **locations;
   Martletpb__HolderReport *holder_report;
+  size_t n_near_peer_ids;
+  uint64_t *near_peer_ids;
   protobuf_c_boolean requires_encryption;
 };
 #define MARTLETPB__CLUSTER_STATE_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__cluster_state_response__descriptor) \
-    , 0, 0, {0,NULL}, {0,NULL}, 0,NULL, 0,NULL, 0, 0, 0, NULL, 0,NULL, NULL, 0 }
+    , 0, 0, {0,NULL}, {0,NULL}, 0,NULL, 0,NULL, 0, 0, 0, NULL, 0,NULL, NULL, 0,NULL, 0 }
 
 
 struct  Martletpb__MemberLocation
