@@ -122,6 +122,7 @@ NOTES = {
     "usage": "shows keys, bytes and stored history by prefix, largest first",
     "export": "writes keys and values as JSON or YAML",
     "import": "reads keys and values from JSON or YAML",
+    "status --wait": "returns when the cluster is healthy, or fails after this time",
     "import --dry-run": "shows the changes without applying them",
     "--config": "reads global flags from a YAML file ([guide](../../Guides/authentication.md#the-configuration-file-of-martletctl))",
     "user certificate": "issues a client certificate in a cluster created by `martlet init`",

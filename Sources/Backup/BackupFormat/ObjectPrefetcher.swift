@@ -59,17 +59,18 @@ final class ObjectPrefetcher {
     threads = try WorkerThread.pool(
       of: count,
       name: { _ in "martlet-fetch" },
-      stop: { Self.close(lanes) }
-    ) { first in
-      let lane: Lane = lanes[first]
-      var aheadBytes = 0
-      for place in stride(from: first, to: objects.count, by: count) {
-        guard !lane.items.hasClosed else { return }
-        let object = objects[place]
-        let decoder = ObjectDecoder(object, keys: keys, requiresEncryption: requiresEncryption)
-        Self.fetch(object, with: decoder, from: store, into: lane, aheadBytes: &aheadBytes)
+      stop: { Self.close(lanes) },
+      body: { first in
+        let lane: Lane = lanes[first]
+        var aheadBytes = 0
+        for place in stride(from: first, to: objects.count, by: count) {
+          guard !lane.items.hasClosed else { return }
+          let object = objects[place]
+          let decoder = ObjectDecoder(object, keys: keys, requiresEncryption: requiresEncryption)
+          Self.fetch(object, with: decoder, from: store, into: lane, aheadBytes: &aheadBytes)
+        }
       }
-    }
+    )
   }
 
   /// Waits for the requests in flight; `ObjectStore.cancel` ends them.

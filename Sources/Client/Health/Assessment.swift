@@ -59,7 +59,9 @@ package struct Assessment: Sendable {
       cluster.backupProblems + cluster.certificateProblems(now: now, haveExpired: false)
       + ownCertificateProblems
     found += cluster.credentialProblems(now: now, except: certificate?.record.serial)
-    found += cluster.clockProblems(now: now) + endpointProblems(cluster) + cluster.notes
+    found +=
+      cluster.clockProblems(now: now) + endpointProblems(cluster) + cluster.unverifiedNotes
+      + cluster.notes
     found = cluster.deployed(found)
     problems = [.critical, .warning, .note].flatMap { level in found.filter { $0.severity == level }
     }

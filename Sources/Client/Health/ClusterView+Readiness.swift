@@ -37,6 +37,24 @@ extension ClusterView {
     return Problem(.memberNotReady, .warning, "\(subject) \(state)", cause: behind, [wait])
   }
 
+  /// The voters that say whether they serve, but whose reports an earlier release has relayed without that.
+  package var unverifiedVoters: [MemberHealth] {
+    voters.filter { member in
+      member.report != nil && member.readiness == nil && member.version.hasPrefix("Martlet ")
+        && !(2...6).contains { member.version.hasPrefix("Martlet 0.\($0).") }
+    }
+  }
+
+  var unverifiedNotes: [Problem] {
+    guard !unverifiedVoters.isEmpty else { return [] }
+    let summary =
+      "it is unknown whether \(Wording.list(unverifiedVoters.map(\.label))) can serve clients"
+    let step = Remedy(
+      "An earlier release does not relay that. Add an upgraded member to --endpoints."
+    )
+    return [Problem(.membersNotExamined, .note, summary, [step])]
+  }
+
   /// Unlike etcd, a member needs its own connections to its peers, even if theirs reach it.
   private func dialProblem(of member: MemberHealth, _ subject: String) -> Problem? {
     let rejecting: [(peer: MemberHealth, failure: String)] = voters.compactMap { peer in

@@ -110,7 +110,7 @@ package enum ProblemCode: String, CaseIterable, Sendable {
   /// - Risk: Features of the newer release may be unavailable.
   /// - Remedy: Finish the [upgrade](upgrade.md).
   case versionsDiffer = "versions-differ"
-  /// The server, such as etcd, reports only on itself.
+  /// The server, such as etcd, reports only on itself, or is of an earlier release than the members that it describes.
   /// - Risk: Problems of the other members are not shown.
   /// - Remedy: List all members in `--endpoints`.
   case membersNotExamined = "members-not-examined"

@@ -48,8 +48,9 @@ struct MemberLauncher: Sendable {
     let trial: [WorkerThread] = try WorkerThread.pool(
       of: counts.reduce(0, +),
       name: { "martlet-trial-\($0)" },
-      stop: end.close
-    ) { _ in _ = end.takeOne() }
+      stop: end.close,
+      body: { _ in _ = end.takeOne() }
+    )
     end.close()
     for thread in trial { thread.join() }
     for group in counts.map(ReusableEventLoops.acquire) { ReusableEventLoops.release(group) }

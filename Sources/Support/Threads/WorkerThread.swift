@@ -66,7 +66,7 @@ package final class WorkerThread: Sendable {
     of count: Int,
     name: (_ number: Int) -> String,
     stop: () -> Void,
-    _ body: @escaping @Sendable (_ number: Int) -> Void
+    body: @escaping @Sendable (_ number: Int) -> Void
   ) throws(ThreadError) -> [WorkerThread] {
     var threads: [WorkerThread] = []
     for number in 0..<count {

@@ -44,6 +44,17 @@ final class SlownessTests {
     #expect(verdict.hasPrefix("Degraded: \(summary)"))
   }
 
+  @Test func anEarlierReleaseCannotVouchForAnUpgradedVoter() {
+    for index in 0..<3 {
+      view.members[index].report?.progress = nil
+      view.members[index].version = "Martlet 0.6.0"
+    }
+    #expect(codes == [])
+    view.members[2].version = "Martlet 0.7.0"
+    #expect(view.unverifiedVoters.map(\.name) == ["c"])
+    #expect(codes == [.membersNotExamined, .versionsDiffer])
+  }
+
   @Test func aMemberUnderLoadMayBeManyEntriesBehind() {
     view.members[2].report?.appliedIndex = 1
     #expect(codes == [])

@@ -13,7 +13,8 @@ struct TimeoutTests {
 
   @Test func theTimeoutCancelsTheBodyAndKeepsItsResult() async {
     let never = OneShot<String>()
-    let result = await withTimeout(.seconds(1), sleep: { _ in }) {
+    let skip: @Sendable (Duration) async -> Void = { _ in }
+    let result = await withTimeout(.seconds(1), sleep: skip) {
       await never.wait(ifCancelled: "late")
     }
     #expect(result == "late")

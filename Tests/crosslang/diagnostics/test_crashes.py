@@ -1,6 +1,7 @@
 """A crash ends the process, and leaves a report that leads to the source line."""
 
 import contextlib
+import ctypes
 import os
 import pathlib
 import re
@@ -18,7 +19,6 @@ from support.status import Operator
 pytestmark = pytest.mark.slow
 
 release, unpacked = artifacts.release, artifacts.unpacked
-UNPRIVILEGED_UID = 65534
 
 
 def report_of(member: Member, *signals: int) -> str:
@@ -76,26 +76,24 @@ def test_a_stack_overflow_is_reported(tmp_path):
 
 
 @pytest.mark.packaging
-@pytest.mark.root
-def test_a_trap_in_the_static_program_is_traced_with_the_files_of_the_release(release, unpacked, tmp_path):
+def test_a_crash_of_the_static_program_is_traced_with_the_files_of_the_release(release, unpacked, tmp_path):
     member = Member("martlet")
     program = shutil.copy(unpacked / "bin/martlet", member.directory)
     assert "WorkerThread" in output("nm", program) and ".debug_line" not in output("readelf", "-S", program)
-    os.chown(member.directory, UNPRIVILEGED_UID, UNPRIVILEGED_UID)
-    command = ["setpriv", f"--reuid={UNPRIVILEGED_UID}", program, *member.command()[1:]]
-    member.command = lambda: command
+    member.command = lambda: [program, *Member.command(member)[1:]]
     with member:
-        # A precondition fails if the thread for a report cannot be created.
-        Operator(member).status()
-        output("setpriv", f"--reuid={UNPRIVILEGED_UID}", "prlimit", f"--pid={member.process.pid}", "--nproc=1")
-        Operator(member).status()
-        (tmp_path / "crash.txt").write_text(report_of(member, signal.SIGILL, signal.SIGTRAP))
+        # No input is known to trap. This thread waits at one line.
+        tasks = pathlib.Path(f"/proc/{member.process.pid}/task")
+        thread = eventually("the thread", lambda: next(
+            task for task in tasks.iterdir() if (task / "comm").read_text() == "martlet-intake\n"))
+        assert ctypes.CDLL(None).tgkill(member.process.pid, int(thread.name), signal.SIGILL) == 0
+        (tmp_path / "crash.txt").write_text(report_of(member, signal.SIGILL))
     symbols = only(release, "*-symbols-*")
     (tmp_path / symbols.name).symlink_to(symbols)
     guide = (ROOT / "Sources/Guides/troubleshooting.md").read_text()
     traced = output("bash", "-ec", re.search(r"(?s)test_crashes.py.*?\n(.*?)```", guide)[1], cwd=tmp_path)
-    file, line = re.search(r"(Sources/\S+\.swift):([1-9]\d*)", traced).groups()
-    assert "pthread_create failed" in (ROOT / file).read_text().splitlines()[int(line) - 1], traced
+    file, line = re.search(r"(Sources/\S+/SnapshotImporter\.swift):([1-9]\d*)", traced).groups()
+    assert "mailbox.takeOne()" in (ROOT / file).read_text().splitlines()[int(line) - 1], traced
 
 
 def test_repeated_crashes_are_reported_until_a_clean_stop():

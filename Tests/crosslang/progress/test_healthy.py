@@ -9,6 +9,8 @@ from cluster_load import Load, check_linearizable, eventually
 from harness import Cluster, etcdctl
 from progress.failures import Site
 from support import fixtures
+from support.releases import run_release
+from support.slow_sync import FaultyDisk
 from support.status import Operator
 
 api, sync_program = fixtures.api, fixtures.sync_program
@@ -27,6 +29,31 @@ def test_wait_fails_with_what_is_missing():
         done = operator.run("martletctl status --wait 100s")
         assert done.returncode == 0 and done.stdout.startswith("Healthy: 3 of 3"), done
         assert member.is_healthy()
+
+
+@pytest.mark.release("0.6.0")
+def test_wait_does_not_take_the_word_of_an_earlier_release():
+    cluster = Cluster("martlet")
+    released = run_release(cluster.members[0])
+    with cluster:
+        assert Operator(cluster).run("martletctl status --wait 100s").returncode == 0
+        Operator(released).wait_until_healthy()
+        done = Operator(released).run("martletctl status --wait 100s")
+        assert done.returncode == 1 and "needs an upgraded member" in done.stderr, done
+
+
+@pytest.mark.parametrize("fault", ["failing", "hung"])
+def test_the_disk_of_an_idle_member(sync_program, fault):
+    """No write has met the fault, but the first would lose the quorum if another member stopped."""
+    cluster = Cluster("martlet")
+    disk = FaultyDisk(cluster.members[2], sync_program)
+    with cluster:
+        operator = Operator(cluster)
+        operator.wait_until_healthy()
+        with disk.being(fault):
+            assert operator.status()["health"] != "healthy"
+            operator.wait_for_problem("m3 cannot write")
+        operator.wait_until_healthy()
 
 
 @pytest.mark.root

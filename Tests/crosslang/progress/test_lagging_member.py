@@ -194,3 +194,27 @@ def test_a_leader_whose_disk_fails_is_replaced(api, scene):
     with scene.lagging("failing"):
         scene.put(b"k")
     wait_for_log(scene.member, "accepts clients again")
+
+
+def test_a_lease_that_is_renewed_there_survives_the_leader(api, sync_program):
+    """A stopping leader records the remaining TTLs, so the next renewal needs a log entry, which this member cannot apply."""
+    cluster = Cluster("martlet", size=5)
+    leader, member, other, *_ = cluster.members
+    disk = FaultyDisk(member, sync_program)
+    with cluster, api.channel(member) as channel, api.patient(other) as healthy:
+        lead(api, cluster, leader)
+        leases = api.grpc.LeaseStub(healthy)
+        lease = leases.LeaseGrant(api.pb.LeaseGrantRequest(TTL=600), timeout=SECONDS).ID
+
+        def renew() -> int:
+            requests = iter([api.pb.LeaseKeepAliveRequest(ID=lease)])
+            return next(api.grpc.LeaseStub(channel).LeaseKeepAlive(requests, timeout=SECONDS)).TTL
+
+        with disk.being("hung"):
+            etcdctl(other, "put", "k", "v")
+            eventually("the member lags", lambda: is_lagging(member))
+            leader.stop()
+            eventually("a write", lambda: etcdctl(other, "put", "k", "v"))
+            # Not after the timeout of a write, which is longer than a client's margin.
+            assert_sent_elsewhere(renew)
+            assert eventually("a renewal", renew) == 600

@@ -34,20 +34,21 @@ package final class ReaderPool: Sendable {
     threads = try WorkerThread.pool(
       of: 2 * threadCount + Self.coldThreadCount,
       name: { "martlet-read-\($0)" },
-      stop: { for mailbox in [long, short, cold] { mailbox.close() } }
-    ) { number in
-      let reader = store.makeReader()
-      if number < threadCount {
-        while let job = short.takeOne() { job(reader) }
-      } else if number >= 2 * threadCount {
-        while let job = cold.takeOne() { job(reader) }
-      } else {
-        while let job = long.takeOne() {
-          waiting.count.wrappingSubtract(1, ordering: .relaxed)
-          job(reader)
+      stop: { for mailbox in [long, short, cold] { mailbox.close() } },
+      body: { number in
+        let reader = store.makeReader()
+        if number < threadCount {
+          while let job = short.takeOne() { job(reader) }
+        } else if number >= 2 * threadCount {
+          while let job = cold.takeOne() { job(reader) }
+        } else {
+          while let job = long.takeOne() {
+            waiting.count.wrappingSubtract(1, ordering: .relaxed)
+            job(reader)
+          }
         }
       }
-    }
+    )
   }
 
   /// Whether another long job may be taken from a client.

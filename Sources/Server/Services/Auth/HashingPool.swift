@@ -70,10 +70,11 @@ package final class HashingPool: Sendable {
     threads = try WorkerThread.pool(
       of: normalThreads + lowPriorityThreads,
       name: { "martlet-hash-\($0)" },
-      stop: { for mailbox in shared.wakeUps { mailbox.close() } }
-    ) { number in
-      shared.work(priority: number < normalThreads ? 0 : 1)
-    }
+      stop: { for mailbox in shared.wakeUps { mailbox.close() } },
+      body: { number in
+        shared.work(priority: number < normalThreads ? 0 : 1)
+      }
+    )
   }
 
   /// Returns false when there are too many jobs, or after `stop`.

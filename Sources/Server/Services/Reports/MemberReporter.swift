@@ -35,6 +35,8 @@ package final class MemberReporter: Sendable {
   private let settings: Martletpb.MemberReport
   private let directory: DataDirectory
   private let progress: ProgressReporter
+  /// Nil if the member never syncs.
+  private let diskProbe: DiskProbe?
   private let work = BlockingWork()
 
   /// Well below `ClusterReporter.timeout`, so that a member with a hung disk does not appear to be down.
@@ -78,6 +80,7 @@ package final class MemberReporter: Sendable {
     settings.unservedClientURLs = configuration.unservedClientURLs
     self.settings = settings
     self.directory = directory
+    diskProbe = source.unsafeNoFsync ? nil : DiskProbe(directory: directory.logPath)
     progress = ProgressReporter(shared.local, shared.metrics.recent)
   }
 
@@ -130,9 +133,13 @@ package final class MemberReporter: Sendable {
     let memory = Task { await process.memory() }
     let handshakeFailures = Task { await self.handshakeFailures() }
     let check = Task { await checkEncryption() }
+    let probed = Task { await probeIdleDisk() }
     report.progress = await progress.report(within: Self.queryTimeout)
+    let probe: DiskProbe? = await probed.value
+    // An observer asks again until a member has read.
+    if probe?.isPending == true { report.progress?.hasRead = false }
     let logState: ReplicaStatus.LogState = isDiskFull ? .full : shared.status.current.logState
-    report.diskFailure = logState.failure ?? ""
+    report.diskFailure = logState.failure ?? probe?.failure ?? ""
     report.diskFreeBytes = Int64(await free.value ?? -1)
     if let check = await check.value {
       report.safeguards?.keyFailure = check.keyFailure ?? ""
@@ -144,6 +151,14 @@ package final class MemberReporter: Sendable {
     report.failingTasks = shared.local.tasks.lasting()
     report.recentWarnings = RecentWarnings.all
     return report
+  }
+
+  /// Nil while entries are in flight, which test the disk themselves.
+  private func probeIdleDisk() async -> DiskProbe? {
+    let current: ReplicaStatus = shared.status.current
+    guard current.lastIndex == current.applied else { return nil }
+    await diskProbe?.run(within: Self.queryTimeout)
+    return diskProbe
   }
 
   private func freeBytes() async -> Int? {

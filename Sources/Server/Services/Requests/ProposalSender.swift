@@ -247,6 +247,16 @@ extension ProposalSender {
     calls.flush()
   }
 
+  /// Ends the keep-alive streams that wait for a checkpoint. The others apply it, so the client's next renewal succeeds anywhere.
+  func sendStreamsElsewhere() {
+    eventLoop.assertInEventLoop()
+    for id in streamAnswers.keys {
+      guard let call = calls.call(id), call.isRequestStream else { continue }
+      streamAnswers[id] = nil
+      call.sendElsewhere()
+    }
+  }
+
   /// Ends the calls whose proposals have waited for too long.
   func endOverdue(now: UInt64) {
     eventLoop.assertInEventLoop()

@@ -23,7 +23,8 @@ enum StatusCommand {
     guard invocation.arguments.isEmpty else {
       throw Failure.badArguments("status command accepts no arguments")
     }
-    let deadline: ContinuousClock.Instant = .now + invocation.flags.duration("wait")
+    let wait: Duration = invocation.flags.duration("wait")
+    let deadline: ContinuousClock.Instant = .now + wait
     let assessment: Assessment = try await invocation.withConnection { connection in
       while true {
         let latest = try await ClusterSurvey.assess(connection.client, timeout: invocation.timeout)
@@ -37,7 +38,11 @@ enum StatusCommand {
       Streams.printStyled(assessment.text(usesColour: Streams.usesColour))
     }
     switch assessment.health {
-    case .healthy: break
+    case .healthy:
+      // The caller is about to stop another member.
+      if wait > .zero, assessment.cluster?.unverifiedVoters.isEmpty == false {
+        throw Failure(status: 1, "--wait needs an upgraded member among the endpoints")
+      }
     case .degraded: throw Failure(status: 1, nil)
     case .unavailable: throw Failure(status: 2, nil)
     }
