@@ -36,6 +36,8 @@ class Site(Cluster):
         self.disks = {member: FaultyDisk(member, slow_sync) for member in self.members}
         self.outside = Namespace(len(self.members) + 1)
         self.switch = Switch([member.namespace for member in self.members] + [self.outside])
+        # On a busy machine, all links would otherwise be slow.
+        os.setpriority(os.PRIO_PROCESS, self.switch.process.pid, -10)
         self.workers: dict[str, list[Worker]] = {}
 
     def _member(self, number: int) -> NetworkMember:
@@ -87,6 +89,7 @@ class Site(Cluster):
                         worker.send(f"contend app/{language} 0.4")
                 self.wait_for_progress()
                 yield
+        self.stop_workers()
 
     def counts(self) -> dict[tuple[str, str, str], int]:
         """The successes by language, activity and worker."""
@@ -145,10 +148,14 @@ class Site(Cluster):
                 self.set_links(victim, **LINK_FAULTS[kind])
             yield
 
-    def close(self) -> None:
+    def stop_workers(self) -> None:
         for workers in self.workers.values():
             for worker in workers:
-                worker.close()
+                if worker.process.returncode is None:
+                    worker.close()
+
+    def close(self) -> None:
+        self.stop_workers()
         super().close()
         self.switch.close()
         self.outside.close()

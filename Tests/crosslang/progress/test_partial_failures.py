@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.root, pytest.mark.tools, pytest.mark.exhaustive]
 CODES = {
     "full disk": {"disk-failing"}, "failing disk": {"disk-failing"}, "hung disk": {"disk-failing"},
     "slow disk": {"disk-slow"}, "starved process": {"process-starved"}, "slow link": {"network-slow"},
-    "lossy link": {"network-slow"}, "one-way link": {"member-down", "peer-link-broken"},
+    "lossy link": {"network-slow"}, "one-way link": {"member-cut-off"},
     # The link is saturated.
     "long catch-up": {"member-not-ready", "network-slow"},
 }
