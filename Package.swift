@@ -280,11 +280,12 @@ let package = Package(
 
     // Network
     layer("Network/Credentials", on: ["Files", "Flags", "YAML", "TLS"], settings: unoptimized),
-    layer("Network/Discovery", on: ["Base"], [nioPosix], settings: unoptimized),
+    layer("Network/Discovery", on: ["Base"], settings: unoptimized),
+    layer("Network/EventLoops", on: ["Threads"], [nioCore, nioPosix], settings: unoptimized),
     layer("Network/HTTP2", on: ["Base"], ["CMartletNghttp2", nioCore, deque]),
     layer(
       "Network/HTTPClient",
-      on: ["Base", "Sockets", "Threads", "TLS"],
+      on: ["Base", "EventLoops", "Sockets", "Threads", "TLS"],
       [nioCore, nioPosix, nioHTTP1],
       settings: compact + testable
     ),
@@ -364,7 +365,8 @@ let package = Package(
     layer(
       "Consensus/Peer",
       on: [
-        "Base", "Compression", "Events", "HTTP2", "Proto", "InternalProto", "RPC", "RPCServer",
+        "Base", "Compression", "Events", "EventLoops", "HTTP2", "Proto", "InternalProto", "RPC",
+        "RPCServer",
         "TLS", "Membership", "Raft", "Replica",
       ],
       [nioCore, nioPosix, logging, deque]
@@ -485,7 +487,8 @@ let package = Package(
     layer(
       "Server/MartletServer",
       on: [
-        "Base", "Crypto", "Events", "Files", "JSON", "Prometheus", "Threads", "YAML", "Proto",
+        "Base", "Crypto", "Events", "Files", "JSON", "Prometheus", "Threads", "YAML", "EventLoops",
+        "Proto",
         "InternalProto", "RPC", "RPCServer", "TLS", "Auth", "Storage", "MVCC", "Lease", "Log",
         "MemberFiles", "Membership", "Raft", "Replica", "Peer", "EtcdFiles", "Configuration",
         "Enrollment", "JSONGateway", "Telemetry", "Member", "Services", "V2Keys", "ObjectStore",
@@ -506,7 +509,8 @@ let package = Package(
     layer(
       "Start/Startup",
       on: [
-        "Base", "Flags", "Discovery", "Proto", "InternalProto", "RPC", "TLS", "Membership",
+        "Base", "Flags", "Discovery", "EventLoops", "Proto", "InternalProto", "RPC", "TLS",
+        "Membership",
         "Replica", "Peer", "Configuration", "Standby", "Enrollment", "Crypto", "Events", "Files",
         "JSON", "Sockets", "Storage", "Log", "MemberFiles", "Raft", "Repair", "EtcdFiles", "Member",
         "StartRules",
@@ -520,7 +524,8 @@ let package = Package(
     layer(
       "Management/Enrollment",
       on: [
-        "Base", "Crypto", "Files", "Flags", "Threads", "Proto", "InternalProto", "Sockets", "RPC",
+        "Base", "Crypto", "Files", "Flags", "Threads", "EventLoops", "Proto", "InternalProto",
+        "Sockets", "RPC",
         "RPCServer", "TLS", "Credentials", "Auth", "MemberFiles", "Membership", "Raft", "Replica",
         "Peer", "Configuration", "Member", "Repair",
       ],
@@ -530,7 +535,8 @@ let package = Package(
     layer(
       "Management/Pod",
       on: [
-        "Base", "Crypto", "Files", "Flags", "JSON", "Threads", "Proto", "InternalProto", "Sockets",
+        "Base", "Crypto", "Files", "Flags", "JSON", "Threads", "EventLoops", "Proto",
+        "InternalProto", "Sockets",
         "HTTPClient", "TLS", "MemberFiles", "Membership", "PodRules", "Raft", "Replica", "Peer",
         "Configuration", "Enrollment", "Telemetry", "Member", "MartletServer", "ObjectStore",
         "EtcdFiles", "Repair",
@@ -616,7 +622,7 @@ let package = Package(
     program(
       "martlet",
       on: [
-        "Base", "Events", "Flags", "Terminal", "Sockets", "Membership", "Enrollment",
+        "Base", "Events", "Flags", "Terminal", "EventLoops", "Sockets", "Membership", "Enrollment",
         "MartletServer", "Pod", "ProxySupport", "GRPCProxy", "Gateway", "Repair", "Startup",
       ],
       ["CMartletCrashReport", nioCore, nioPosix, logging],

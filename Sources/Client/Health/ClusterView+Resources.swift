@@ -179,7 +179,10 @@ extension ClusterView {
       notes.append(Problem(.leaderNotPreferred, .note, summary, [step]))
     }
     if Set(members.map(\.version).filter { !$0.isEmpty }).count > 1, switchProblem == nil {
-      let step = Remedy("Finish the upgrade, one member at a time.")
+      let caveat: String =
+        voters.contains { $0.readiness == nil }
+        ? " Members up to 0.6.0 notice a failed disk only at the next write." : ""
+      let step = Remedy("Finish the upgrade, one member at a time.\(caveat)")
       notes.append(Problem(.versionsDiffer, .note, "the members run different versions", [step]))
     }
     let silent = members.filter { $0.report == nil && ($0.state == .up || $0.state == .unknown) }

@@ -1,6 +1,7 @@
 import Glibc
 package import Logging
 package import MartletBase
+import MartletEventLoops
 package import MartletInternalProto
 package import MartletMembership
 package import MartletProto
@@ -61,17 +62,17 @@ package final class PeerTransport: Sendable {
 
   /// The messages of peers are little work, so one thread is enough and the cores stay free for others.
   /// `ReturnStreams` relies on it, since incoming and outgoing streams share it.
-  package static let threadCount = 1
+  private static let threadCount = 1
 
   /// Creates a transport that does not listen or connect yet. `httpHandler` answers requests on the
-  /// peer port that are not gRPC.
+  /// peer port that are not gRPC. Throws `ThreadError`.
   package init(
     _ configuration: PeerConfiguration,
     handlers: PeerHandlers,
     tls: PeerTLS? = nil,
     httpHandler: (any HTTPHandler)? = nil,
     logger: Logger
-  ) {
+  ) throws {
     self.configuration = configuration
     self.handlers = handlers
     self.tls = tls
@@ -84,7 +85,7 @@ package final class PeerTransport: Sendable {
         )
       )
     )
-    group = ReusableEventLoops.acquire(threadCount: Self.threadCount)
+    group = try EventLoops.acquire(threadCount: Self.threadCount)
     server = RPCServer(
       group: group,
       configuration: configuration.server,
@@ -407,18 +408,22 @@ package final class PeerTransport: Sendable {
     from sourceAddress: String? = nil,
     timeout: Duration
   ) async throws(RPCError) -> Martletpb.ClusterStateResponse {
-    var rpc: RPCClientConfiguration
+    let client: RPCClient
     do {
-      rpc = try PeerConfiguration.client(for: url, tls: tls, connectTimeout: TimeAmount(timeout))
+      var rpc: RPCClientConfiguration = try PeerConfiguration.client(
+        for: url,
+        tls: tls,
+        connectTimeout: TimeAmount(timeout)
+      )
       rpc.sourceAddress = sourceAddress
+      client = RPCClient(
+        address: RPCAddress(url),
+        group: try EventLoops.shared(),
+        configuration: rpc
+      )
     } catch {
-      throw RPCError(.unavailable(error.description), mayHaveBeenProcessed: false)
+      throw RPCError(.unavailable("\(error)"), mayHaveBeenProcessed: false)
     }
-    let client = RPCClient(
-      address: RPCAddress(url),
-      group: MultiThreadedEventLoopGroup.singleton,
-      configuration: rpc
-    )
     do throws(RPCError) {
       let options = CallOptions(timeout: TimeAmount(timeout))
       let response = try await PeerClient(client).clusterState(request, options: options)
@@ -443,7 +448,7 @@ package final class PeerTransport: Sendable {
     for node in nodes.values { await node.closeClients() }
     await server.drain(timeout: .zero)
     for loop in server.loops { try? await loop.eventLoop.submit { loop.removeServices() }.get() }
-    ReusableEventLoops.release(group)
+    EventLoops.release(group)
   }
 }
 

@@ -43,7 +43,7 @@ package struct Progress: Sendable {
 
   /// How many heartbeats the member has responded to in this term, and whether its last response has declined leadership.
   package internal(set) var heartbeatResponses: UInt64 = 0
-  var declinesLeadership = false
+  package internal(set) var declinesLeadership = false
 
   /// Learners get entries, but do not count in elections and commits.
   package internal(set) var isLearner = false

@@ -26,7 +26,9 @@ extension RaftNode {
     guard configuration.preVote || firstTimeout == .advanced else {
       return campaign(transfer: false)
     }
+    let received: [(voter: MemberID, granted: Bool)] = role == .candidate ? votes : suspendedVotes
     reset(term: term)
+    suspendedVotes = received
     requestPreVotes()
   }
 
@@ -98,7 +100,19 @@ extension RaftNode {
     }
   }
 
+  /// A vote holds for its whole term. If a voter's disk is slower than the election timeout, each vote is late, and a new term
+  /// would only need another one.
+  private mutating func resumeCandidacy() {
+    guard role == .preCandidate, mayCampaign, suspendedVotes.contains(where: { $0.voter == id })
+    else { return }
+    role = .candidate
+    votes = suspendedVotes
+    suspendedVotes.removeAll()
+    awaitsElection = true
+  }
+
   mutating func stepVoteResponse(_ message: borrowing RaftMessage) {
+    if message.kind == .voteResp, message.term == term, !message.reject { resumeCandidacy() }
     switch (role, message.kind) {
     case (.candidate, .voteResp):
       guard message.term == term else { return }

@@ -47,6 +47,8 @@ package struct RaftNode: ~Copyable, Sendable {
   // State of a candidate, or of a follower that is about to become one.
   var votes: [(voter: MemberID, granted: Bool)] = []
   var ownVote = OwnVote.none
+  /// At a pre-candidate whose candidacy in `term` has timed out: the votes that it had by then.
+  var suspendedVotes: [(voter: MemberID, granted: Bool)] = []
   /// Whether the leader has asked this member to take over and the campaign has yet to start.
   var takeoverDue = false
   /// Whether the owner lets this member campaign and take over. It must not while its disk hangs: a
@@ -214,6 +216,7 @@ extension RaftNode {
     heartbeatElapsed = 0
     drawElectionTimeout()
     votes.removeAll()
+    suspendedVotes.removeAll()
     ownVote = .none
     awaitsElection = false
     takeoverDue = false

@@ -1,4 +1,5 @@
 import MartletCrypto
+import MartletEventLoops
 import MartletMembership
 import MartletSockets
 import NIOCore
@@ -12,10 +13,10 @@ struct AddressProbe {
 
   private static let timeout = TimeAmount.seconds(8)
 
-  /// Listens on the TCP addresses among `urls`. Throws `ListenFailure`.
+  /// Listens on the TCP addresses among `urls`. Throws `ListenFailure` or `ThreadError`.
   init(listeningOn urls: [ServerURL]) async throws {
     let bytes = SecretKey.random().bytes
-    let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+    let bootstrap = ServerBootstrap(group: try EventLoops.shared())
       .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
       .childChannelInitializer { channel in
         channel.writeAndFlush(ByteBuffer(bytes: bytes))
@@ -46,15 +47,13 @@ struct AddressProbe {
   static func failure(at url: ServerURL, expecting expected: [UInt8]) async -> String? {
     guard expected.count == SecretKey.byteCount else { return "the request has no valid probe" }
     do {
-      let connection = try await ClientBootstrap.dialing(
-        on: MultiThreadedEventLoopGroup.singleton.next()
-      )
-      .connectTimeout(timeout)
-      .connect(host: url.host, port: Int(url.port)) { channel in
-        channel.eventLoop.makeCompletedFuture {
-          try NIOAsyncChannel<ByteBuffer, Never>(wrappingChannelSynchronously: channel)
+      let connection = try await ClientBootstrap.dialing(on: EventLoops.shared())
+        .connectTimeout(timeout)
+        .connect(host: url.host, port: Int(url.port)) { channel in
+          channel.eventLoop.makeCompletedFuture {
+            try NIOAsyncChannel<ByteBuffer, Never>(wrappingChannelSynchronously: channel)
+          }
         }
-      }
       let channel = connection.channel
       let deadline = channel.eventLoop.scheduleTask(in: timeout) { channel.close(promise: nil) }
       defer { deadline.cancel() }

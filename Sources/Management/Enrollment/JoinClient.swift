@@ -1,4 +1,5 @@
 import MartletBase
+import MartletEventLoops
 import MartletFlags
 import MartletMembership
 import MartletProto
@@ -6,7 +7,6 @@ import MartletRPC
 import MartletTLS
 import MartletThreads
 import NIOCore
-import NIOPosix
 
 /// Redeems a token at the cluster that it names.
 struct JoinClient: Sendable {
@@ -148,8 +148,10 @@ struct JoinClient: Sendable {
     settings.serverName = "localhost"
     settings.names.canOmitTLS = false
     let tls: ClientTLS
-    do throws(TLSError) {
+    let loop: any EventLoop
+    do {
       tls = try ClientTLS(settings)
+      loop = try EventLoops.shared()
     } catch {
       throw RPCError(.internal("\(error)"), mayHaveBeenProcessed: false)
     }
@@ -161,7 +163,7 @@ struct JoinClient: Sendable {
     configuration.setup = { channel in try tls.install(on: channel, host: url.host) }
     let client = RPCClient(
       address: .host(url.host, port: Int(url.port)),
-      group: MultiThreadedEventLoopGroup.singleton,
+      group: loop,
       configuration: configuration
     )
     do throws(RPCError) {

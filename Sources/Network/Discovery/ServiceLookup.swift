@@ -1,4 +1,4 @@
-import NIOPosix
+import Dispatch
 
 /// Looks up SRV and PTR records with the settings of resolv.conf(5). When a server does not answer, or returns
 /// an error other than an unknown name, the next one is asked. Servers are reached over IPv4 or IPv6,
@@ -7,7 +7,7 @@ package enum ServiceLookup {
   /// The SRV records of a name. `server` is a name server as `address:port`; when it is empty, the
   /// system's settings are used.
   ///
-  /// Throws `ServiceLookupError`. The blocking work is done on a thread of NIO's pool.
+  /// Throws `ServiceLookupError`.
   package static func records(
     of name: String,
     server: String
@@ -20,8 +20,11 @@ package enum ServiceLookup {
       configuration = ResolverConfiguration()
       configuration?.servers = [server]
     }
-    return try await NIOThreadPool.singleton.runIfActive { [configuration] in
-      try records(of: name, configuration ?? .system())
+    return try await withCheckedThrowingContinuation { [configuration] continuation in
+      // A serial queue gets its own thread, so this does not block those of Swift's tasks.
+      DispatchQueue(label: "martlet-records").async {
+        continuation.resume(with: Result { try records(of: name, configuration ?? .system()) })
+      }
     }
   }
 

@@ -1,13 +1,12 @@
+import MartletEventLoops
 package import MartletTLS
+import MartletThreads
 import NIOCore
 import NIOHTTP1
-import NIOPosix
 import Synchronization
 
 /// A blocking HTTP/1.1 client for one server, with a pool of connections. It neither retries nor follows redirects.
 package final class HTTPClient: Sendable {
-  /// A thread of its own, so that the encryption of uploads does not delay a member's clients.
-  private static let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
   private static let idleConnectionsMax = 8
   /// Amazon closes an idle connection after about 20 seconds, and a firewall may forget it silently.
   private static let idleTimeMax = Duration.seconds(15)
@@ -16,7 +15,6 @@ package final class HTTPClient: Sendable {
 
   private let server: HTTPOrigin
   private let proxy: HTTPProxy?
-  private let loop = HTTPClient.group.next()
   private let tlsSettings: ClientTLSSettings
   private let tls: Mutex<(value: ClientTLS, readAt: ContinuousClock.Instant)?>
   private let idle = Mutex<[(connection: HTTPConnection, since: ContinuousClock.Instant)]>([])
@@ -99,6 +97,12 @@ package final class HTTPClient: Sendable {
   }
 
   private func connect(_ limits: HTTPConnection.Limits) throws -> HTTPConnection {
+    let loop: any EventLoop
+    do throws(ThreadError) {
+      loop = try EventLoops.shared()
+    } catch {
+      throw HTTPFailure(error.description)
+    }
     let connection = HTTPConnection(to: proxy?.origin ?? server, on: loop)
     try connection.setUp(for: server, through: proxy, tls: currentTLS, limits)
     return connection

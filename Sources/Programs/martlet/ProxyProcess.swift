@@ -1,4 +1,6 @@
 import Logging
+import MartletBase
+import MartletEventLoops
 import MartletProxySupport
 import MartletServer
 import NIOPosix
@@ -13,7 +15,10 @@ enum ProxyProcess {
         label: "martlet-\(name)",
         settings: LogSettings(level: service.logLevel, format: .json, outputs: [.standardError])
       )
-      try await service.run(group: MultiThreadedEventLoopGroup.singleton, logger: logger) {
+      let group: MultiThreadedEventLoopGroup = try EventLoops.acquire(
+        threadCount: ProcessorLimit.count
+      )
+      try await service.run(group: group, logger: logger) {
         await process.serve { _ = await $0.first() }
       }
       return 0

@@ -1,10 +1,9 @@
 import Glibc
 import MartletBase
 import MartletSockets
-import NIOCore
 
-/// The process setup that the server, the gateway and the proxy share: signals, the limits of open
-/// files and processors, and notifications to systemd.
+/// The process setup that the server, the gateway and the proxy share: signals, the limit of open
+/// files, and notifications to systemd.
 struct ServiceProcess {
   private let signals: ShutdownSignals
   private let manager = ServiceNotifier(environment: ProcessEnvironment.variables)
@@ -12,7 +11,6 @@ struct ServiceProcess {
   init() {
     signal(SIGPIPE, SIG_IGN)
     OpenFiles.raiseLimit()
-    NIOSingletons.groupLoopCountSuggestion = ProcessorLimit.count
     signals = ShutdownSignals()
   }
 

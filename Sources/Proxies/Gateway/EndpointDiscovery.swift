@@ -16,6 +16,7 @@ struct EndpointDiscovery {
   let acceptsInsecure: Bool
   /// The certificate authorities that are trusted. When empty, those of the system.
   let trustedCAFile: String
+  let loop: any EventLoop
   let logger: Logger
   /// The name server; see `ServiceLookup.records`.
   var server = ""
@@ -63,7 +64,6 @@ struct EndpointDiscovery {
     _ tls: ClientTLS
   ) async -> String? {
     guard isSecure else { return "the SRV record is for an endpoint without TLS" }
-    let loop = MultiThreadedEventLoopGroup.singleton.next()
     let outcome = loop.makePromise(of: Void.self)
     let connected = ClientBootstrap.dialing(on: loop)
       .connectTimeout(Self.patience)

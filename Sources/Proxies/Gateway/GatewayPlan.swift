@@ -58,6 +58,7 @@ package struct GatewayPlan: ProxyService {
         serviceName: source.serviceName,
         acceptsInsecure: source.acceptsInsecure,
         trustedCAFile: trustedCAFile,
+        loop: group.next(),
         logger: logger
       ).endpoints()
       if !discovered.isEmpty { configuration.endpoints = discovered }

@@ -5,7 +5,10 @@ import MartletConfiguration
 package import MartletEnrollment
 import MartletEvents
 package import MartletMember
+import MartletMemberFiles
 import MartletMembership
+import MartletServices
+import MartletStartup
 import MartletStorage
 import MartletTelemetry
 import MartletThreads
@@ -31,6 +34,8 @@ public final class EmbeddedMember: Sendable {
   private let supervisor: MemberSupervisor
   private let isStopped = Atomic<Bool>(false)
   private let logger: Logger
+  /// The store and the log may be on different disks.
+  private let probes: [DiskProbe]
 
   /// The addresses bound for clients, as `127.0.0.1:2379`. A configured port 0 is replaced by the
   /// port that the system chose.
@@ -46,16 +51,24 @@ public final class EmbeddedMember: Sendable {
 
   /// Seconds for which `stop` waits for calls in progress.
   public static let drainSeconds: Int64 = 5
-  /// Below the 30 seconds after which Kubernetes kills a container.
-  private static let stopTimeout: Duration = .seconds(25)
+  /// How long `stop` waits for a disk that does not respond. It is below the 30 seconds after which Kubernetes kills a container.
+  private static let hungDiskTimeout: Duration = .seconds(25)
+  /// The same for a disk that is only slow.
+  private static let stopTimeout: Duration = .seconds(600)
   /// Seconds for which `start` waits for a single-member cluster to be ready. A member of a larger
   /// cluster waits for the others without limit.
   static let readySecondsMax = 60
   /// Bytes by which a message may exceed `maxRequestBytes` before the transport refuses it unread.
   static let requestOverheadBytes = 512 << 10
 
-  private init(_ supervisor: MemberSupervisor, farewell: Logger.Metadata, logger: Logger) {
+  private init(
+    _ supervisor: MemberSupervisor,
+    in directory: DataDirectory,
+    farewell: Logger.Metadata,
+    logger: Logger
+  ) {
     self.supervisor = supervisor
+    probes = [directory.databasePath, directory.logPath].map { DiskProbe(directory: $0) }
     let bound = supervisor.bound
     clientAddresses = bound.client
     clientHTTPAddresses = bound.http
@@ -96,6 +109,7 @@ public final class EmbeddedMember: Sendable {
         levelControl: levelControl,
         whenOpen: whenOpen
       ),
+      in: resolved.directory,
       farewell: [
         "name": .string(resolved.source.name), "data-dir": .string(resolved.dataDirectoryPath),
       ],
@@ -121,13 +135,13 @@ public final class EmbeddedMember: Sendable {
   /// Refuses new calls, waits up to `drainSeconds` for those in progress, writes what is in memory
   /// to disk, and closes the files. Calling it again does nothing.
   ///
-  /// If a disk hangs, it returns after 25 seconds, and the files stay open until the disk responds. No acknowledged write is lost.
+  /// If a disk does not respond for 25 seconds, or the stop takes ten minutes, it returns, and the files stay open until the disk responds. No acknowledged write is lost.
   /// The threads of its event loops stay idle, and the next member in this process reuses them.
   public func stop() async {
     _ = await stopInTime()
   }
 
-  /// Like `stop`. Returns false if the deadline has passed.
+  /// Like `stop`. Returns false if it has given up.
   package func stopInTime() async -> Bool {
     guard !isStopped.exchange(true, ordering: .relaxed) else { return true }
     logger.log(.closing, farewell)
@@ -136,15 +150,27 @@ public final class EmbeddedMember: Sendable {
       await supervisor.stop()
       stopped.give(true)
     }
-    // A task of its own, so that a cancelled caller waits too.
-    let isInTime: Bool = await Task {
-      await withTimeout(Self.stopTimeout) { await stopped.wait(ifCancelled: false) }
-    }.value
+    let watchdog = Task {
+      await withTimeout(Self.stopTimeout) { [probes] in await Self.waitForHungDisk(probes) }
+      stopped.give(false)
+    }
+    let isInTime: Bool = await stopped.wait()
+    watchdog.cancel()
     if isInTime {
       logger.log(.closed, farewell)
     } else {
       logger.error("the member has not stopped in time; its disk may hang", metadata: farewell)
     }
     return isInTime
+  }
+
+  /// A slow disk may need minutes for the last flush, or for a segment of the log.
+  private static func waitForHungDisk(_ probes: [DiskProbe]) async {
+    var deadline: ContinuousClock.Instant = .now + hungDiskTimeout
+    while .now < deadline, await Task.pause(for: .seconds(1)) {
+      var responds: Bool = true
+      for probe in probes where responds { responds = await probe.run(within: deadline - .now) }
+      if responds { deadline = .now + hungDiskTimeout }
+    }
   }
 }

@@ -4,6 +4,7 @@ import MartletBase
 import MartletConfiguration
 import MartletCrypto
 package import MartletEnrollment
+import MartletEventLoops
 import MartletEvents
 import MartletMember
 import MartletMemberFiles
@@ -41,30 +42,19 @@ struct MemberLauncher: Sendable {
   let levelControl: LogLevelControl?
   let whenOpen: EmbeddedMember.OpenHandler
 
-  /// SwiftNIO traps if it cannot create a thread. So its threads come before the member's own, and after a trial that can fail.
-  private static func createEventLoops() throws(ThreadError) {
-    let counts: [Int] = [PeerTransport.threadCount, OverloadLimits.eventLoopCount]
-    let end = Mailbox<Void>()
-    let trial: [WorkerThread] = try WorkerThread.pool(
-      of: counts.reduce(0, +),
-      name: { "martlet-trial-\($0)" },
-      stop: end.close,
-      body: { _ in _ = end.takeOne() }
-    )
-    end.close()
-    for thread in trial { thread.join() }
-    for group in counts.map(ReusableEventLoops.acquire) { ReusableEventLoops.release(group) }
-  }
-
   /// Returns once the member serves clients. `diagnosis` is the damage that has ended its previous run in this process.
   func launch(after diagnosis: Diagnosis?) async throws -> ServingMember {
     var diagnosis = diagnosis
-    // A later run reuses the event loops of the first.
-    if diagnosis == nil { try Self.createEventLoops() }
     while true {
-      let runtime = try await makeRuntime(after: diagnosis)
+      let group = try EventLoops.acquire(threadCount: OverloadLimits.eventLoopCount)
+      let runtime: MemberRuntime
+      do {
+        runtime = try await makeRuntime(after: diagnosis)
+      } catch {
+        EventLoops.release(group)
+        throw error
+      }
       whenOpen(runtime.local, runtime.context.registrar)
-      let group = ReusableEventLoops.acquire(threadCount: OverloadLimits.eventLoopCount)
       do {
         let (server, bound) = try await runtime.serve(
           on: group,

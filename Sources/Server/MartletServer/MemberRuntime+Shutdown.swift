@@ -1,6 +1,7 @@
 import Logging
 import MartletArchiver
 import MartletBase
+import MartletEventLoops
 import MartletMember
 import MartletMemberFiles
 import MartletPeer
@@ -73,7 +74,7 @@ extension MemberRuntime {
   func release(_ group: MultiThreadedEventLoopGroup) async {
     await loops.removeServices()
     clientPort.withLock { $0.take() }?.stopServing()
-    ReusableEventLoops.release(group)
+    EventLoops.release(group)
   }
 
   /// If this member is the leader, writes the remaining TTL of each lease to the log, so that the next leader, or

@@ -99,7 +99,7 @@ package final class RunningMember: Sendable {
     )
     peerConfiguration.holders = place.holders
     if !opened.plan.announcesAddress { peerConfiguration.advertisedURLs = [] }
-    let peers = PeerTransport(
+    let peers = try PeerTransport(
       peerConfiguration,
       handlers: Self.peerHandlers(
         inbox,

@@ -53,7 +53,7 @@ final class ClaimSearch: Sendable {
       )
     }
     guard claimant.isDisplaced else { return try await decide(claimant, broadcast) }
-    let transport: PeerTransport = makeTransport(for: claimant)
+    let transport: PeerTransport = try makeTransport(for: claimant)
     do {
       _ = try await transport.listen(on: configuration.peerListeners)
       let step: Claimant.Step = try await decide(claimant, broadcast)
@@ -141,7 +141,7 @@ final class ClaimSearch: Sendable {
     }
   }
 
-  private func makeTransport(for claimant: Claimant) -> PeerTransport {
+  private func makeTransport(for claimant: Claimant) throws -> PeerTransport {
     var handlers = PeerHandlers(received: { _, _ in }, unreachable: { _ in })
     handlers.requests.clusterState = { [self] request, _ throws(RPCStatus) in
       guard request.clusterID == peer.clusterID.rawValue, let claim = request.claim else {
@@ -154,7 +154,7 @@ final class ClaimSearch: Sendable {
     }
     var closed: PeerConfiguration = peer
     closed.holders = HolderRegistry(isDisplaced: true)
-    return PeerTransport(closed, handlers: handlers, tls: tls, logger: logger)
+    return try PeerTransport(closed, handlers: handlers, tls: tls, logger: logger)
   }
 
   private func remedy(for obstacle: Claimant.Obstacle, _ claimant: Claimant) -> String {

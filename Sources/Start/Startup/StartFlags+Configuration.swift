@@ -1,9 +1,9 @@
 import Logging
 import MartletBase
-import MartletConfiguration
+package import MartletConfiguration
 import MartletEtcdFiles
 import MartletEvents
-import MartletMemberFiles
+package import MartletMemberFiles
 import MartletMembership
 import MartletPeer
 import MartletRepair
@@ -57,7 +57,7 @@ extension EtcdTakeOver {
 
 extension ResolvedConfiguration {
   /// Not locked.
-  var directory: DataDirectory {
+  package var directory: DataDirectory {
     DataDirectory(
       viewing: dataDirectoryPath,
       logPath: source.logDirectory.isEmpty ? nil : source.logDirectory

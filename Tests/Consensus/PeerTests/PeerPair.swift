@@ -105,7 +105,7 @@ struct TestPeer: Sendable {
     change(&configuration, &handlers)
     let lines = LineCollector.Lines()
     let logger = Logger(label: "test") { _ in LineCollector(lines) }
-    let transport = PeerTransport(configuration, handlers: handlers, logger: logger)
+    let transport = try PeerTransport(configuration, handlers: handlers, logger: logger)
     recorder.transport.withLock { $0 = transport }
     let url = try ServerURL("unix://\(folder.path)/\(id).sock")
     _ = try await transport.listen(on: [url])

@@ -90,6 +90,7 @@ struct EndpointDiscoveryTests {
       serviceName: name,
       acceptsInsecure: acceptsInsecure,
       trustedCAFile: authorities,
+      loop: MultiThreadedEventLoopGroup.singleton.next(),
       logger: logger,
       server: server
     )

@@ -12,6 +12,7 @@ from support import fixtures
 from support.releases import run_release
 from support.slow_sync import FaultyDisk
 from support.status import Operator
+from support.unlinted import Disk
 
 api, sync_program = fixtures.api, fixtures.sync_program
 pytestmark = pytest.mark.slow
@@ -54,6 +55,25 @@ def test_the_disk_of_an_idle_member(sync_program, fault):
             assert operator.status()["health"] != "healthy"
             operator.wait_for_problem("m3 cannot write")
         operator.wait_until_healthy()
+
+
+@pytest.mark.root
+@pytest.mark.may_skip("no disk of its own")
+def test_the_frozen_file_system_of_an_idle_member():
+    """A sync without a change succeeds there."""
+    cluster = Cluster("martlet")
+    with contextlib.closing(Disk("ext4")) as disk:
+        cluster.members[2].flags.append(f"--data-dir={disk.path}/data")
+        with cluster:
+            operator = Operator(cluster)
+            operator.wait_until_healthy()
+            disk.freeze()
+            try:
+                assert operator.status()["health"] != "healthy"
+                operator.wait_for_problem("m3 cannot write")
+            finally:
+                disk.thaw()
+            operator.wait_until_healthy()
 
 
 @pytest.mark.root

@@ -188,6 +188,68 @@ def test_a_client_with_a_password_follows(scene):
             etcdctl(scene.member, "--user=app:secret", "put", "app/k", str(number), endpoint=scene.cluster.endpoints, release="3.4")
 
 
+def test_a_token_from_another_member_is_not_called_invalid(scene):
+    """The member has the login in its log, and does not count as lagging yet."""
+    pb = scene.api.pb
+    scene.administrator.enable_authentication()
+    eventually("a login here", lambda: etcdctl(scene.member, "--user=app:secret", "get", "app/k"))
+    with scene.disk.being("hung"), scene.api.patient(scene.others[0]) as other:
+        token = scene.api.grpc.AuthStub(other).Authenticate(pb.AuthenticateRequest(name="app", password="secret")).token
+        assert_sent_elsewhere(lambda: scene.kv.Put(pb.PutRequest(key=b"app/k"), timeout=SECONDS, metadata=[("token", token)]))
+
+
+def test_a_login_in_flight_is_sent_elsewhere(scene):
+    scene.administrator.enable_authentication()
+    request = scene.api.pb.AuthenticateRequest(name="app", password="secret")
+    authentication = scene.api.grpc.AuthStub(scene.channel)
+    token = eventually("a login here", lambda: authentication.Authenticate(request, timeout=SECONDS).token)
+    with scene.disk.being("hung"):
+        assert_sent_elsewhere(lambda: authentication.Authenticate(request, timeout=SECONDS))
+        # Its users may be outdated.
+        change = urllib.request.Request(f"http://{scene.member.endpoint}/config/local/log", b'{"Level":"DEBUG"}',
+                                        {"Authorization": token}, method="PUT")
+        with pytest.raises(urllib.error.HTTPError, match="503"):
+            urllib.request.urlopen(change, timeout=SECONDS)
+
+
+@pytest.mark.parametrize("fault", ["full", pytest.param("hung", marks=pytest.mark.exhaustive)])
+def test_a_learner_that_lags_is_not_promoted(sync_program, fault):
+    """The only voter could commit nothing more."""
+    with Cluster("martlet", size=1) as cluster:
+        voter, learner = cluster.members[0], cluster.joiner()
+        disk = FaultyDisk(learner, sync_program)
+        etcdctl(voter, "member", "add", learner.name, "--learner", f"--peer-urls={learner.peer_url}")
+        learner.start(wait=False)
+        for number in range(30):
+            etcdctl(voter, "put", "k", str(number))
+        Operator(voter).wait_until_healthy()
+        promotion = ["member", "promote", cluster.id_of(learner)]
+        with disk.being(fault):
+            etcdctl(voter, "put", "k", "missed")
+            Operator(voter).wait_for_problem("cannot write")
+            wait_for_log(learner, WARNING)
+            assert "in sync with leader" in etcdctl(voter, *promotion, check=False).stderr
+        eventually("the promotion", lambda: etcdctl(voter, *promotion))
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("is_released", [False, pytest.param(True, marks=pytest.mark.release("0.6.0"))])
+def test_a_slow_leader_that_the_quorum_needs_keeps_writing(api, sync_program, is_released):
+    cluster = Cluster("martlet")
+    leader, follower, stopped = cluster.members
+    disk = FaultyDisk(leader, sync_program)
+    if is_released:
+        run_release(follower)
+    with cluster:
+        lead(api, cluster, leader)
+        stopped.stop()
+        Operator(leader).wait_for_problem(stopped.name)
+        with disk.being("slow"):
+            for number in range(5):
+                eventually("a write", lambda number=number: etcdctl(follower, "put", "k", str(number)))
+            eventually("a verdict", lambda: Operator(follower).status()["health"] == "degraded")
+
+
 @pytest.mark.exhaustive
 def test_a_leader_whose_disk_fails_is_replaced(api, scene):
     lead(api, scene.cluster, scene.member)

@@ -1,6 +1,7 @@
 """No wait of a member is endless, and a lack of threads does not end it."""
 
 import contextlib
+import os
 import pathlib
 
 import grpc
@@ -47,6 +48,21 @@ def test_a_stop_on_a_hung_disk_ends(sync_program):
             assert member.process.wait(90) == 1
         assert "has not stopped in time" in member.whole_log()
         assert etcdctl(member.start(), "get", "k").stdout == "k\nv\n"
+
+
+@pytest.mark.exhaustive
+def test_a_stop_on_a_slow_disk_finishes(api, sync_program):
+    """The next segment of the log and the last flush take longer than a stop waits for a hung disk."""
+    member = Member("martlet")
+    disk = FaultyDisk(member, sync_program)
+    with member, api.channel(member) as channel:
+        disk.set(sync_seconds=1)
+        requests = [api.pb.PutRequest(key=b"%d" % number, value=os.urandom(1 << 20)) for number in range(24)]
+        puts = [api.grpc.KVStub(channel).Put.future(request, timeout=60) for request in requests]
+        for put in puts:
+            put.exception()
+        member.process.terminate()
+        assert member.process.wait(300) == 0, member.log()
 
 
 def with_thread_limit(file: pathlib.Path) -> Member:

@@ -14,7 +14,7 @@ struct LogWrites {
   private var unwrittenHardState: HardState?
   /// Messages that may be sent once the writes up to their Ready are durable.
   private var delayed: [(sequence: UInt64, message: RaftMessage)] = []
-  private var stalledTicks = 0
+  private(set) var stalledTicks = 0
   private(set) var pace: DiskPace
   /// Whether the log cannot be written because the disk is full.
   var isDiskFull = false

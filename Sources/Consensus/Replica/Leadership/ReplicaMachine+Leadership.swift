@@ -91,12 +91,21 @@ extension ReplicaMachine {
   func watchDisk() {
     let isStalled = isDiskStalled
     raft.mayLead = !isStalled
-    let ticks = logWrites.countTick(isStalled: isStalled)
-    guard isStalled else { return }
-    // A transfer begins at the first tick of the stall, and has one election timeout.
+    let mustGo: Bool =
+      isStalled && (raft.role != .leader || logWrites.stalledTicks > 0 || isReplaceable)
+    let ticks = logWrites.countTick(isStalled: mustGo)
+    guard mustGo else { return }
+    // A transfer begins at the first of these ticks, and has one election timeout.
     let isTransferring =
       ticks == 1
       ? transferLeadership() != nil : ticks - 1 <= configuration.raft.electionTimeoutTicks
     if raft.role != .leader || !isTransferring { raft.stepDown() }
+  }
+
+  /// Whether the other voters are a quorum. Otherwise they need this leader's disk anyway, which may be only slow.
+  private var isReplaceable: Bool {
+    let voters: [Progress] = raft.progress.filter { !$0.isLearner }
+    return voters.count { $0.id != configuration.memberID && $0.isRecentlyActive } > voters.count
+      / 2
   }
 }

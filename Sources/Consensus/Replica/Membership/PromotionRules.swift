@@ -19,8 +19,12 @@ struct PromotionRules {
     guard members[id]?.isReadReplica == false else { throw .readReplicaNotPromotable }
     guard isReady(learner) else { throw .learnerNotReady }
     if isStrict, !members.allowsPromoting(id) { throw .notEnoughStarted }
-    // A learner that has stopped after catching up would raise the quorum without contributing to it.
-    if isStrict, learner.state != .replicate, !hasQuorumWithoutNewVoter { throw .learnerNotReady }
+    if isStrict, !keepsUp(learner), !hasQuorumWithoutNewVoter { throw .learnerNotReady }
+  }
+
+  /// A learner that has stopped after catching up, or whose disk has failed, would raise the quorum without contributing to it.
+  private func keepsUp(_ learner: Progress) -> Bool {
+    learner.state == .replicate && !learner.declinesLeadership
   }
 
   private var hasQuorumWithoutNewVoter: Bool {
@@ -34,7 +38,7 @@ struct PromotionRules {
   func candidate(commit: LogIndex) -> MemberID? {
     members.promotableLearners.first { member in
       guard member.isStarted, let learner = progress(of: member.id) else { return false }
-      return learner.isRecentlyActive && learner.state == .replicate && isReady(learner)
+      return learner.isRecentlyActive && keepsUp(learner) && isReady(learner)
         && learner.match + Self.lagEntriesMax >= commit && members.allowsPromoting(member.id)
     }?.id
   }

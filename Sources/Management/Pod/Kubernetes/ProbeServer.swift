@@ -1,3 +1,4 @@
+import MartletEventLoops
 import MartletSockets
 import NIOCore
 import NIOHTTP1
@@ -23,9 +24,9 @@ final class ProbeServer: Sendable {
     self.readiness = readiness
   }
 
-  /// Listens until the process ends.
-  func listen(host: String, port: Int) async throws(ListenFailure) {
-    let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton.next())
+  /// Listens until the process ends. Throws `ListenFailure` or `ThreadError`.
+  func listen(host: String, port: Int) async throws {
+    let bootstrap = ServerBootstrap(group: try EventLoops.shared())
       .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
       .childChannelInitializer { channel in
         channel.eventLoop.makeCompletedFuture { try self.accept(channel) }

@@ -1,5 +1,6 @@
 import Logging
 import MartletConfiguration
+import MartletMember
 import MartletRPC
 import MartletRPCServer
 import MartletServices
@@ -22,6 +23,9 @@ struct LogLevelEndpoint: Sendable {
       let level = LogSettings.name(of: control.level).uppercased()
       return json(200, #"{"Level":"\#(level)"}"#)
     case "PUT":
+      guard !member.status.progress.isLagging || !member.auth.stamp.isEnabled else {
+        return json(503, #"{"message":"the member is behind, and cannot check permissions"}"#)
+      }
       let (token, name) = (request.header("authorization"), request.identity?.userName)
       guard member.isRoot(token: token, commonName: name) else {
         return json(403, #"{"message":"etcdserver: permission denied"}"#)

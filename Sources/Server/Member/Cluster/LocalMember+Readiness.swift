@@ -26,10 +26,10 @@ extension LocalMember {
       hasLeader: current.leader != .none,
       hasLogFailed: current.logState.hasFailed
     )
-    status.progress.review(seen, members: status.memberList) { isLagging in
+    let change: Bool? = status.progress.review(seen, members: status.memberList) { isLagging in
       replica.post(.lagging(isLagging))
-      log(isLagging: isLagging, current)
     }
+    if let change { log(isLagging: change, current) }
   }
 
   private func log(isLagging: Bool, _ current: ReplicaStatus) {

@@ -25,12 +25,13 @@ package final class PublishedProgress: Sendable {
     monitor.withLock { $0.note(applied: applied, by: peer) }
   }
 
-  /// Calls `changed` if the member has begun or ceased to lag. The lock keeps these calls in order.
+  /// If the member has begun or ceased to lag, calls `changed` and returns the new state. A lock keeps these calls in order, so
+  /// `changed` must not block.
   func review(
     _ seen: ProgressMonitor.Observation,
     members: MemberTable,
     changed: (_ isLagging: Bool) -> Void
-  ) {
+  ) -> Bool? {
     monitor.withLock { monitor in
       monitor.review(
         seen,
@@ -39,7 +40,9 @@ package final class PublishedProgress: Sendable {
       )
       leaderless.store(monitor.isLeaderless, ordering: .relaxed)
       let isLagging: Bool = monitor.isLagging
-      if lagging.exchange(isLagging, ordering: .relaxed) != isLagging { changed(isLagging) }
+      guard lagging.exchange(isLagging, ordering: .relaxed) != isLagging else { return nil }
+      changed(isLagging)
+      return isLagging
     }
   }
 }

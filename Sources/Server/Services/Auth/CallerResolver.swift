@@ -48,13 +48,13 @@ final class CallerResolver {
   func admission(_ need: MethodAccess, _ call: ServerCall) -> CallAdmission {
     guard refresh() else { return .begins }
     guard need != .anybody else {
-      if isAhead(call) { return .waits(orElse: nil) }
+      if let login = pendingLogin(of: call) { return wait(for: login, orElse: nil) }
       // Only names the user for the interceptors.
       _ = try? resolve(call)
       return .begins
     }
     guard let refusal = refusal(need, call) else { return .begins }
-    if isAhead(call) { return .waits(orElse: refusal) }
+    if let login = pendingLogin(of: call) { return wait(for: login, orElse: refusal) }
     // The token's log-in may have been applied since the token was looked up.
     guard refresh(), let refusal = self.refusal(need, call) else { return .begins }
     return .refused(refusal)
@@ -78,12 +78,17 @@ final class CallerResolver {
     }
   }
 
-  /// Whether a call's token comes from a log-in that other members have applied and this one has
-  /// not. The number in the token is the index of its log entry.
-  private func isAhead(_ call: ServerCall) -> Bool {
-    guard case .simple = tokens, status.needsReadConfirmation else { return false }
-    let number = withToken(of: call) { $0.flatMap { SimpleTokens.number(of: $0) } }
-    return number.map { $0 > status.current.applied.rawValue } ?? false
+  /// The log index in a call's token, if the token may come from a login that other members have applied and this one has not.
+  private func pendingLogin(of call: ServerCall) -> UInt64? {
+    guard case .simple = tokens, status.needsReadConfirmation else { return nil }
+    let index: UInt64? = withToken(of: call) { $0.flatMap { SimpleTokens.number(of: $0) } }
+    return index.flatMap { $0 > status.current.applied.rawValue ? $0 : nil }
+  }
+
+  /// If the entry has arrived, this member is slow, and the token may well be valid. Otherwise the token may be from before a
+  /// restore, and only the refusal makes its client log in again.
+  private func wait(for login: UInt64, orElse refusal: RPCStatus?) -> CallAdmission {
+    .waits(orElse: login <= status.current.lastIndex.rawValue ? .notExecuted : refusal)
   }
 
   /// The user who makes a call, or `.nobody` when it has no token and no certificate that names

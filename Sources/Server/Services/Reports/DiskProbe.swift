@@ -1,46 +1,67 @@
+import Glibc
 import MartletFiles
 import MartletThreads
 import Synchronization
 
-/// Finds a hung or failing disk while no write would, by syncing the log's directory. Thread-safe.
-final class DiskProbe: Sendable {
+/// Finds a hung or failing disk while no write would, by touching and syncing a directory. Thread-safe.
+package final class DiskProbe: Sendable {
   private struct State {
     /// When the sync in flight began.
     var begin: MonotonicTime?
     var failure: String?
+    /// Of the last sync.
+    var duration: Duration = .zero
   }
 
   /// Shorter than the time for which an observer repeats its request.
-  private static let patience: Duration = .milliseconds(1500)
+  private static let patienceMin: Duration = .milliseconds(1500)
+  private static let patienceMax: Duration = .seconds(6)
 
   private let path: String
   private let work = BlockingWork()
   private let state = Mutex(State())
 
-  init(directory: String) {
+  package init(directory: String) {
     path = directory
   }
 
-  /// Whether a sync is in flight that may still succeed.
-  var isPending: Bool { state.withLock { $0.begin != nil } && failure == nil }
+  var isPending: Bool { state.withLock { $0.begin != nil } }
 
-  var failure: String? {
+  /// `slowestSync` is that of the disk's recent writes. A disk that is known to be slow gets more time before it counts as hung.
+  func failure(slowestSync: Duration) -> String? {
     state.withLock { state in
-      state.begin.map { $0.age >= Self.patience } == true ? "a sync hangs" : state.failure
+      let usual: Duration = max(slowestSync, state.duration)
+      let patience: Duration = min(max(Self.patienceMin, usual * 2), Self.patienceMax)
+      return state.begin.map { $0.age >= patience } == true ? "a sync hangs" : state.failure
     }
   }
 
-  /// The sync continues after `timeout`.
-  func run(within timeout: Duration) async {
-    try? await work.run(name: "martlet-probe", about: "the disk", within: timeout) { [self] in
-      state.withLock { $0.begin = .now }
+  /// Returns whether the sync has succeeded in time. It continues after `timeout`.
+  @discardableResult
+  package func run(within timeout: Duration) async -> Bool {
+    let hasSucceeded: Bool? = try? await work.run(
+      name: "martlet-probe",
+      about: "the disk",
+      within: timeout
+    ) { [self] in
+      let begin: MonotonicTime = .now
+      state.withLock { $0.begin = begin }
       var result = State()
+      touch()
       do throws(FileError) {
         try Files.syncDirectory(path, .ifPossible)
       } catch {
         result.failure = error.reason
       }
+      result.duration = begin.age
       state.withLock { $0 = result }
+      return result.failure == nil
     }
+    return hasSucceeded == true
+  }
+
+  /// Without a change, a sync does not reach the device, a frozen file system or an NFS server.
+  private func touch() {
+    _ = utimensat(AT_FDCWD, path, nil, 0)
   }
 }

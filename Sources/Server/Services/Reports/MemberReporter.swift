@@ -136,10 +136,12 @@ package final class MemberReporter: Sendable {
     let probed = Task { await probeIdleDisk() }
     report.progress = await progress.report(within: Self.queryTimeout)
     let probe: DiskProbe? = await probed.value
+    let slowestSync: Duration = .nanoseconds(shared.metrics.recent.syncs.maxNanoseconds)
+    let probeFailure: String? = probe?.failure(slowestSync: slowestSync)
     // An observer asks again until a member has read.
-    if probe?.isPending == true { report.progress?.hasRead = false }
+    if probe?.isPending == true, probeFailure == nil { report.progress?.hasRead = false }
     let logState: ReplicaStatus.LogState = isDiskFull ? .full : shared.status.current.logState
-    report.diskFailure = logState.failure ?? probe?.failure ?? ""
+    report.diskFailure = logState.failure ?? probeFailure ?? ""
     report.diskFreeBytes = Int64(await free.value ?? -1)
     if let check = await check.value {
       report.safeguards?.keyFailure = check.keyFailure ?? ""

@@ -29,6 +29,8 @@ final class ProposalSender: @unchecked Sendable {
   private var messagesAtHandOver: UInt64 = 0
   /// Streams that wait for responses to proposals.
   var streamAnswers: [CallID: any StreamAnswers] = [:]
+  /// The calls that may be waiting for their token.
+  private var logins: [CallID] = []
 
   /// The most messages between two hand-overs of an event loop that has little to do.
   private static let quietMessagesMax: UInt64 = 2
@@ -83,6 +85,7 @@ final class ProposalSender: @unchecked Sendable {
     as proposer: Proposer
   ) {
     guard mayPropose(request) else { return call.finish(RPCStatus(.tooManyRequests)) }
+    if operation == .authenticate { logins.append(call.id) }
     submit(operation, request, call, proposer)
   }
 
@@ -247,9 +250,11 @@ extension ProposalSender {
     calls.flush()
   }
 
-  /// Ends the keep-alive streams that wait for a checkpoint. The others apply it, so the client's next renewal succeeds anywhere.
-  func sendStreamsElsewhere() {
+  /// Ends the calls that clients can repeat although their proposals may succeed: logins, and keep-alive streams that wait for a
+  /// checkpoint.
+  func sendRepeatableCallsElsewhere() {
     eventLoop.assertInEventLoop()
+    for id in exchange(&logins, with: []) { calls.call(id)?.sendElsewhere() }
     for id in streamAnswers.keys {
       guard let call = calls.call(id), call.isRequestStream else { continue }
       streamAnswers[id] = nil
@@ -260,6 +265,7 @@ extension ProposalSender {
   /// Ends the calls whose proposals have waited for too long.
   func endOverdue(now: UInt64) {
     eventLoop.assertInEventLoop()
+    logins.removeAll { calls.call($0) == nil }
     for (id, begin) in pending.takeOverdue(now: now) {
       guard let call = callAwaitingAnswer(id) else { continue }
       shared.metrics.recent.noteTimeout()

@@ -141,7 +141,7 @@ final class RequestLoop: @unchecked Sendable {
     watches?.endAll { $0.sendElsewhere() }
     permissionFeed.endAll { $0.sendElsewhere() }
     reads.sendAllElsewhere()
-    proposals.sendStreamsElsewhere()
+    proposals.sendRepeatableCallsElsewhere()
     if shared.status.current.logState.hasFailed { proposals.endOverdue(now: .max) }
   }
 

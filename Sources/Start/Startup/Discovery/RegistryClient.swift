@@ -1,11 +1,11 @@
 import MartletConfiguration
+import MartletEventLoops
 import MartletFlags
 import MartletMembership
 import MartletProto
 import MartletRPC
 import MartletTLS
 import NIOCore
-import NIOPosix
 
 /// Calls the discovery service, at whichever of its addresses answers. Only one task may use it,
 /// which calls `close` at the end.
@@ -21,12 +21,13 @@ struct RegistryClient {
   /// Longer responses are rejected, so that a faulty service cannot fill this member's memory.
   private static let answerBytesMax = 16 << 20
 
-  /// Does not connect yet. Throws what is wrong with the TLS files.
-  init(_ plan: DiscoveryPlan) throws(TLSError) {
+  /// Does not connect yet. Throws `TLSError` or `ThreadError`.
+  init(_ plan: DiscoveryPlan) throws {
     self.plan = plan
     needsLogin = plan.user != nil
     let hasTLS = plan.urls.contains { $0.isSecure }
     let tls = hasTLS ? try ClientTLS(plan.tls) : nil
+    let loop: any EventLoop = try EventLoops.shared()
     clients = plan.urls.map { url in
       var rpc = RPCClientConfiguration()
       rpc.connectTimeout = TimeAmount(plan.settings.dialTimeout)
@@ -43,7 +44,7 @@ struct RegistryClient {
       return RPCClient(
         address: url.isUnixSocket
           ? .unix(path: url.host) : .host(url.host, port: Int(url.port)),
-        group: MultiThreadedEventLoopGroup.singleton,
+        group: loop,
         configuration: rpc
       )
     }

@@ -9,6 +9,8 @@ struct SlowDiskTests {
   private final class SlowCluster {
     let cluster: DirectCluster
     var stopped: DirectCluster.Node?
+    /// A member whose syncs take another time.
+    var slowest: (node: DirectCluster.Node, syncTicks: Int)?
     private let syncTicks: Int
     private var random: SeededGenerator
     private var syncs: [(sequence: UInt64, ticksLeft: Int)?] = [nil, nil, nil]
@@ -39,6 +41,7 @@ struct SlowDiskTests {
       }
       guard syncs[place] == nil, let last = node.undurable.last else { return }
       node.undurable = []
+      let syncTicks = slowest.flatMap { $0.node === node ? $0.syncTicks : nil } ?? syncTicks
       let spread = syncTicks / 3
       let ticks = syncTicks + Int.random(in: -spread...spread, using: &random)
       syncs[place] = (last, node.machine.status.term == terms[place] ? ticks : 2 * ticks)
@@ -98,6 +101,21 @@ struct SlowDiskTests {
     slow.stopped = old
     slow.cluster.cutOff(old)
     #expect(try slow.elect(after: old).machine.status.term <= Term(term.rawValue + 3))
+  }
+
+  @Test(arguments: 1...10 as ClosedRange<UInt64>)
+  func theRemainingTwoWriteIfOneIsMuchSlower(seed: UInt64) throws {
+    let slow = try SlowCluster(syncTicks: 1, seed: seed)
+    let old = try slow.elect()
+    let others = slow.cluster.nodes.filter { $0 !== old }
+    slow.stopped = others[0]
+    slow.cluster.cutOff(others[0])
+    slow.slowest = (old, 30)
+    slow.cluster.put("key", call: 1, at: old)
+    slow.pass(ticks: 600)
+    slow.cluster.put("key", call: 2, at: others[1])
+    slow.pass(ticks: 100)
+    #expect(others[1].answers.count { $0.error == nil } == 1)
   }
 
   @Test func aTransferOfLeadershipSucceeds() throws {

@@ -35,6 +35,21 @@ struct StalledDiskTests {
     #expect(Set(cluster.nodes.map(\.store.stateHash)).count == 1)
   }
 
+  @Test func aLeaderWithAHungDiskStaysWhileTheOthersNeedIt() throws {
+    let cluster = try DirectCluster()
+    let old = try cluster.elect()
+    let term = old.machine.status.term
+    cluster.cutOff(cluster.nodes.first { $0 !== old })
+    cluster.pass(ticks: 20)
+    old.hasHungDisk = true
+    cluster.put("a", call: 1, at: old)
+    cluster.pass(ticks: 60)
+    #expect(cluster.leader === old && old.machine.status.term == term)
+    cluster.cutOff(nil)
+    cluster.pass(ticks: 60)
+    #expect(cluster.leader.map { $0 !== old } == true)
+  }
+
   @Test func aHungDiskRevokesNoLease() throws {
     let cluster = try DirectCluster()
     let old = try cluster.elect()
