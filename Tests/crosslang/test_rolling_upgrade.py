@@ -16,9 +16,10 @@ from harness import Cluster, Member, etcdctl, martlet_binary
 
 VARIABLE = "MARTLET_RELEASED_BIN_DIR"
 RELEASED = os.environ.get(VARIABLE, "")
-# Whoever was away for a moment needs a snapshot. No call may fail, so a stall must not cause an election.
+# Whoever was away for a moment needs a snapshot. No call may fail, so a stall must not cause an election. Nor may a
+# leader that hands over need a snapshot from its successor, which would leave its writes without a result.
 FLAGS = ["--heartbeat-interval=50", "--election-timeout=3000", "--snapshot-count=100",
-         "--snapshot-catchup-entries=10"]
+         "--snapshot-catchup-entries=400"]
 
 
 @pytest.fixture(scope="module")
@@ -51,7 +52,7 @@ class ReplaceableMember(Member):
         assert self.stop() == 0, self.log()
         load.wait_for_progress(f"writes without {self.name}")
         start = newest_revision(load)
-        eventually("more writes than the log keeps", lambda: newest_revision(load) > start + 250)
+        eventually("more writes than the log keeps", lambda: newest_revision(load) > start + 640)
         self.is_released = is_released
         self.start()
         load.wait_for_progress(f"writes with the other {self.name}")
