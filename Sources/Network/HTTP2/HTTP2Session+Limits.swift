@@ -98,7 +98,7 @@ extension HTTP2Session {
     switch nghttp2_error(code) {
     case NGHTTP2_ERR_FLOODED:
       cutOff(.unreadAnswers)
-    case NGHTTP2_ERR_TOO_MANY_CONTINUATIONS:
+    case nghttp2_error(MARTLET_ERR_TOO_MANY_CONTINUATIONS):
       cutOff(.continuations)
     case NGHTTP2_ERR_NOMEM, NGHTTP2_ERR_CALLBACK_FAILURE:
       fail(.internalError)

@@ -109,9 +109,7 @@ extension HTTP2Session {
       state.pointee.flags.insert(.aboveHigh)
     }
     guard role == .server, state.pointee.flags.insert(.bulky).inserted else { return }
-    var priority = nghttp2_extpri(urgency: UInt32(NGHTTP2_EXTPRI_DEFAULT_URGENCY), inc: 1)
-    // This fails only when memory has run out; the order then stays as it is.
-    nghttp2_session_change_extpri_stream_priority(handle, state.pointee.id, &priority, 1)
+    martlet_nghttp2_interleave(handle, state.pointee.id)
   }
 
   /// Ends the response with trailers, after what is buffered.

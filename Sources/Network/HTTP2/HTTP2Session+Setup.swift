@@ -18,16 +18,17 @@ extension HTTP2Session {
       option,
       max(1, configuration.outboundBufferedBytesMax / queuedFrameBytes)
     )
-    // nghttp2 counts a CONTINUATION again for each piece in which its frame header arrives, so its
+    // Before 1.70, nghttp2 counts a CONTINUATION again for each piece in which its frame header arrives, so its
     // limit is set higher. The exact limit is applied to `continuationCount`.
-    nghttp2_option_set_max_continuations(
+    martlet_nghttp2_set_continuations_max(
       option,
       (configuration.continuationsMax + 1) * frameHeaderBytes
     )
     // See HTTP2Session+Messages.
     if role == .server { nghttp2_option_set_no_http_messaging(option, 1) }
-    // `HTTP2Session` limits resets itself, by the time that is passed in; nghttp2 would read a clock.
-    nghttp2_option_set_stream_reset_rate_limit(option, UInt64(Int64.max), 0)
+    // `HTTP2Session` has its own limits, by the time that is passed in. nghttp2 would read a clock, and would count the late
+    // responses to cancelled calls as abuse.
+    martlet_nghttp2_disable_rate_limits(option)
 
     var handle: OpaquePointer?
     let result =
@@ -64,7 +65,9 @@ extension HTTP2Session {
         entry(NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, configuration.concurrentStreamsMax)
       )
       // All calls have the same priority, so the priority tree of RFC 7540 would only cost time.
-      settings.append(entry(NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1))
+      settings.append(
+        nghttp2_settings_entry(settings_id: MARTLET_SETTINGS_NO_RFC7540_PRIORITIES, value: 1)
+      )
     case .client:
       settings.append(entry(NGHTTP2_SETTINGS_ENABLE_PUSH, 0))
     }

@@ -13,7 +13,7 @@ package struct AlternativeNames: Sendable {
   init(_ names: [UnsafeMutablePointer<GENERAL_NAME>]) {
     for name in names {
       var kind: Int32 = 0
-      let value = GENERAL_NAME_get0_value(name, &kind)?.assumingMemoryBound(to: ASN1_STRING.self)
+      let value: martlet_asn1_string? = martlet_general_name_string(name, &kind)
       switch kind {
       case GEN_DNS: domains.append(String(decoding: Libcrypto.bytes(value), as: UTF8.self))
       case GEN_IPADD: addresses.append(Libcrypto.bytes(value))
@@ -38,7 +38,7 @@ package struct AlternativeNames: Sendable {
     defer { GENERAL_NAMES_free(names) }
     for (kind, type, bytes) in all {
       let (name, text) = (GENERAL_NAME_new(), ASN1_STRING_type_new(type))
-      GENERAL_NAME_set0_value(name, kind, text)
+      martlet_general_name_take_string(name, kind, text)
       try Libcrypto.check(
         OPENSSL_sk_push(names, name) > 0 && ASN1_STRING_set(text, bytes, Int32(bytes.count)) == 1
       )

@@ -64,13 +64,13 @@ enum Libcrypto {
     (0..<max(OPENSSL_sk_num(stack), 0)).compactMap { OPENSSL_sk_value(stack, $0) }
   }
 
-  static func bytes(_ string: UnsafePointer<ASN1_STRING>?) -> [UInt8] {
+  static func bytes(_ string: martlet_asn1_string?) -> [UInt8] {
     let count = Int(ASN1_STRING_length(string))
     return Array(UnsafeBufferPointer(start: ASN1_STRING_get0_data(string), count: count))
   }
 
   /// In seconds since 1970; nil if the time is malformed.
-  static func seconds(_ time: UnsafePointer<ASN1_TIME>?) -> Int? {
+  static func seconds(_ time: martlet_asn1_string?) -> Int? {
     let epoch = ASN1_TIME_set(nil, 0)
     defer { ASN1_TIME_free(epoch) }
     var (days, seconds): (Int32, Int32) = (0, 0)

@@ -43,6 +43,7 @@ package final class MemberStart {
     logger: Logger
   ) throws {
     (self.configuration, self.logger) = (configuration, logger)
+    try StorageError.checkLibrary()
     try configuration.directory.checkIsUnused()
     survey = DirectorySurvey(
       configuration.directory,

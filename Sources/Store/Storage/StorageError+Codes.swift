@@ -30,6 +30,12 @@ extension StorageError: FileErrorWrapper {
     }
   }
 
+  /// Another version would report sound files as damaged.
+  package static func checkLibrary() throws(StorageError) {
+    guard martlet_mdb_is_supported() == 0 else { return }
+    throw .libraryUnsupported(version: String(cString: mdb_version(nil, nil, nil)))
+  }
+
   /// Throws unless LMDB's status is success.
   static func check(_ status: Int32, during operation: String, path: String) throws(StorageError) {
     guard status == 0 else { throw StorageError(lmdb: status, during: operation, path: path) }

@@ -15,6 +15,8 @@ package enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
   case notAStore(path: String, reason: String)
   /// A newer version of Martlet wrote the file.
   case formatNewer(path: String, found: UInt32, supported: UInt32)
+  /// The process has loaded a version of LMDB that may not read or write the files of other processes.
+  case libraryUnsupported(version: String)
   /// The file is intact, but encrypted with a key that was not given.
   case keyRequired(path: String)
   /// Another process, or another object in this one, has the store open.
@@ -37,7 +39,8 @@ package enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
     // Codes of LMDB are negative. The only one that may be transient is `MDB_PANIC`: a header could
     // not be written, after which the file is reopened.
     case .io(_, let code, _): (code > 0 && code != EINVAL && code != EBADF) || code == MDB_PANIC
-    case .corrupt, .notAStore, .formatNewer, .keyRequired, .inUse, .cancelled: false
+    case .corrupt, .notAStore, .formatNewer, .libraryUnsupported, .keyRequired, .inUse, .cancelled:
+      false
     }
   }
 
@@ -45,7 +48,9 @@ package enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
   package var isDamage: Bool {
     switch self {
     case .corrupt, .notAStore: true
-    case .diskFull, .io, .formatNewer, .keyRequired, .inUse, .readersExhausted, .cancelled: false
+    case .diskFull, .io, .formatNewer, .libraryUnsupported, .keyRequired, .inUse, .readersExhausted,
+      .cancelled:
+      false
     }
   }
 
@@ -61,6 +66,8 @@ package enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
       "storage: \(path) is not a Martlet store: \(reason)"
     case .formatNewer(let path, let found, let supported):
       "storage: \(path) has format \(found), but this release supports only up to \(supported)"
+    case .libraryUnsupported(let version):
+      "storage: the system's library is \(version), but Martlet needs LMDB 0.9.24 or a later release of 0.9"
     case .keyRequired(let path):
       "storage: \(path) is encrypted, and its data key (member/DATA-KEY) is missing or another one"
     case .inUse(let path):

@@ -5,7 +5,7 @@ import NIOCore
 import Testing
 
 /// Since 1.67, nghttp2 ends the whole connection if the window of one stream overflows.
-private let overflowEndsConnection = NGHTTP2_VERSION_NUM >= 0x01_43_00
+private let overflowEndsConnection = nghttp2_version(0x01_43_00) != nil
 
 @Suite("Peers that wear out a server are cut off")
 struct FloodTests {
@@ -106,6 +106,26 @@ struct FloodTests {
     } else {
       expectCutOff(server, .resets)
     }
+  }
+
+  /// From 1.67 on, nghttp2 counts each as a glitch, and allows at most 10,000.
+  @Test func lateResponsesToCancelledCallsAreNoAbuse() throws {
+    let pair = SessionPair()
+    pair.echo()
+    pair.pump()
+    for _ in 0..<120 {
+      let streams = try (0..<100).map { _ in
+        try #require(pair.client.openStream(Blocks.request, endStream: true))
+      }
+      pair.carry(from: pair.client, to: pair.server)
+      for stream in streams { pair.client.reset(stream, errorCode: NGHTTP2_CANCEL.rawValue) }
+      let resets = pair.client.drain(now: pair.now)
+      pair.carry(from: pair.server, to: pair.client)
+      pair.server.receivePieces(resets, pieceBytes: pair.pieceBytes, now: pair.now)
+      pair.pump()
+      pair.now = pair.now + .seconds(10)
+    }
+    #expect(pair.client.closeReason == nil && pair.server.closeReason == nil)
   }
 
   @Test func pingsNotRead() {

@@ -25,6 +25,8 @@ struct FlowControlTests {
     let body = Self.body(pieceBytes < 1_000 ? 1 << 20 : 10 << 20)
     pair.pieceBytes = pieceBytes
     pair.echo()
+    // Old versions of nghttp2 stall a stream whose window the settings shrink. Outside tests, no window is below the default.
+    pair.pump()
     let id = try #require(pair.send(body))
     pair.pump()
     #expect(pair.serverSide.seen[id]?.body == body)

@@ -117,6 +117,7 @@ final class LMDBEnvironment: @unchecked Sendable {
     readersMax: Int,
     moreFlags: Int32
   ) throws(StorageError) -> (handle: OpaquePointer, mapBytes: Int) {
+    try StorageError.checkLibrary()
     let fileBytes = FileUtilities.size(of: path)
     let least = max(mapBytesMin, fileBytes + Self.mapSlackBytes)
     let wanted = max(mapBytes, fileBytes * 2, Self.mapBytesUsual, least)

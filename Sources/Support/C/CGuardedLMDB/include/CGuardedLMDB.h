@@ -14,12 +14,26 @@
 #define C_MARTLET_GUARDED_LMDB_H
 
 #if !__has_include(<lmdb.h>)
-#error "lmdb.h is missing. Run Martlet's Tests/install, or: sudo apt-get install liblmdb-dev"
+#error "lmdb.h is missing. Run Martlet's Tests/install, or install liblmdb-dev (apt) or lmdb-devel (dnf)"
 #endif
 
 #include <lmdb.h>
 #include <stddef.h>
 #include <stdint.h>
+
+/// From 0.9.70 on, the numbers are those of development versions and of LMDB 1, which has another file format.
+#define MARTLET_MDB_IS_SUPPORTED(version) ((version) >= MDB_VERINT(0, 9, 24) && (version) < MDB_VERINT(0, 9, 70))
+
+#if !MARTLET_MDB_IS_SUPPORTED(MDB_VERSION_FULL)
+#error "Martlet needs LMDB 0.9.24 or a later release of 0.9"
+#endif
+
+/// Whether the library that is loaded is supported, which need not be that of the header.
+static inline int martlet_mdb_is_supported(void) {
+    int major, minor, patch;
+    mdb_version(&major, &minor, &patch);
+    return MARTLET_MDB_IS_SUPPORTED(MDB_VERINT(major, minor, patch));
+}
 
 /// Outside of the range of LMDB's own codes.
 #define MARTLET_MDB_FAULT (-30600)
