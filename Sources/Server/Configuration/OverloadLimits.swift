@@ -38,17 +38,26 @@ package struct OverloadLimits: Hashable, Sendable {
   /// the connection's further calls wait.
   package var connectionBufferedBytesMax = MemoryBudget.process.scaled(64 << 20)
 
+  /// The memory of the watches of all event loops.
+  package static let watchBytesMax: Int = max(
+    (MemoryBudget.process.limitBytes ?? .max) / 8,
+    4 << 20
+  )
+
   package init() {}
 
   /// One event loop for every two processors, because the threads of the replica, the log writer
   /// and the flusher need processors too; but no fewer than two, so that a long answer does not hold up all
   /// clients.
-  package static let eventLoopCount = max(2, ProcessorLimit.count / 2)
+  package static let eventLoopCount: Int = max(2, ProcessorLimit.count / processorsPerLoop)
+  private static let processorsPerLoop: Int = 2
 
-  /// The size of a buffer that each event loop has, and that has `bytes` when there is enough memory. Together they take at
-  /// most `1 / divisor` of the memory, but each has room for a request of the usual maximum size.
+  /// The size of a buffer that each event loop has, and that has `bytes` when there is enough memory. With as many loops
+  /// as the memory allows, they take at most `1 / divisor` of it, but each has room for a request of the usual maximum size.
   package static func perLoop(_ bytes: Int, divisor: Int = 4) -> Int {
-    let share = (MemoryBudget.process.limitBytes ?? .max) / divisor / eventLoopCount
-    return min(MemoryBudget.process.scaled(bytes), max(share, 2 << 20))
+    let budget: MemoryBudget = .process
+    let loopsMax: Int = budget.processorsMax / processorsPerLoop
+    let share: Int = (budget.limitBytes ?? .max) / divisor / loopsMax
+    return min(budget.scaled(bytes), max(share, 2 << 20))
   }
 }

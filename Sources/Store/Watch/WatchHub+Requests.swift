@@ -49,10 +49,13 @@ extension WatchHub {
     let span = KeySpan(key: demand.key, rangeEnd: demand.rangeEnd)
     if span.shape == .bounded, compareKeys(demand.key, demand.rangeEnd) >= 0 { return .emptyRange }
     if demand.watchID != 0, find(demand.watchID, of: stream) != noIndex { return .duplicateID }
-    let bytes = counts.watches * Self.watchOverheadBytes + index.byteCount
-    if counts.watches >= limits.watchesMax || bytes >= limits.watchBytesMax { return .tooMany }
+    let bytesMax: Int = min(limits.watchBytesMax, limits.sharedWatchBytesMax - otherWatchBytes)
+    if counts.watches >= limits.watchesMax || watchBytes >= bytesMax { return .tooMany }
     return nil
   }
+
+  /// The memory of this hub's watches, including their keys.
+  package var watchBytes: Int { counts.watches * Self.watchOverheadBytes + index.byteCount }
 
   /// Memory of a watch besides its span, in bytes: the record and its share of the tables.
   private static let watchOverheadBytes = MemoryLayout<Watcher>.stride + 24

@@ -70,6 +70,8 @@ package final class WatchHub {
   var progressWaiters: [WatchStream] = []
   var phase = 0
   package internal(set) var counts = WatchCounts()
+  /// The memory of the watches in the process's other hubs, as the owner knows it.
+  package var otherWatchBytes: Int = 0
   /// How many events were encoded, whether or not they were sent.
   package internal(set) var encodedEventCount = 0
 

@@ -51,6 +51,8 @@ package struct WatchLimits: Sendable {
   package var watchesMax = 5_000_000
   /// The memory of all watches, including their keys, in bytes.
   package var watchBytesMax = MemoryBudget.process.scaled(1 << 30)
+  /// The same together with `WatchHub.otherWatchBytes`.
+  package var sharedWatchBytesMax: Int = .max
   /// Events of several revisions are combined in one response up to this size, in bytes. Those of one
   /// revision are never divided between responses, unless the watch asked for fragments.
   package var responseBytes = 256 << 10

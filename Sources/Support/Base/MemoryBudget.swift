@@ -9,6 +9,10 @@ package struct MemoryBudget: Hashable, Sendable {
   /// Below this limit nothing shrinks further, because the queues must hold a request of the usual maximum size.
   private static let smallestBytes = 64 << 20
 
+  /// Each busy thread has its own buffers and its own heap.
+  private static let bytesPerProcessor: Int = 512 << 20
+  private static let processorsMin: Int = 4
+
   /// Nil if no limit is known.
   package let limitBytes: Int?
 
@@ -18,6 +22,12 @@ package struct MemoryBudget: Hashable, Sendable {
 
   /// Whether `scaled` returns less than the defaults.
   package var isReduced: Bool { limitBytes ?? .max < Self.fullBytes }
+
+  /// How many processors this memory can keep busy. Budgets are divided by it, and not by the processors that the machine has, so
+  /// that more of those never lower a capacity.
+  package var processorsMax: Int {
+    max(Self.processorsMin, (limitBytes ?? .max) / Self.bytesPerProcessor)
+  }
 
   /// The size of a buffer that has `bytes` when there is enough memory.
   package func scaled(_ bytes: Int) -> Int {

@@ -9,9 +9,10 @@ import Darwin
 /// Finds out how many processors a process can keep busy. SwiftNIO's count misses the quotas of ancestors and of
 /// systemd's units, and can exceed the machine.
 package enum ProcessorLimit {
-  package static let count: Int = count(
-    online: sysconf(Int32(_SC_NPROCESSORS_ONLN)),
-    reading: CgroupController.contents
+  /// What the system allows, and the memory suffices for.
+  package static let count: Int = min(
+    count(online: sysconf(Int32(_SC_NPROCESSORS_ONLN)), reading: CgroupController.contents),
+    MemoryBudget.process.processorsMax
   )
 
   /// The lowest of `online`, the process's affinity and the quotas of its cgroups, rounded up. `read` returns the text of a

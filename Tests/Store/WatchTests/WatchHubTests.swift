@@ -79,6 +79,19 @@ import Testing
     #expect((300..<1000).contains(harness.hub.counts.watches))
   }
 
+  @Test func otherHubsCountTowardsTheSharedLimit() throws {
+    var limits = WatchLimits()
+    limits.sharedWatchBytesMax = 100_000
+    let harness = try WatchHarness(limits: limits)
+    let stream = harness.open()
+    harness.hub.otherWatchBytes = 99_999
+    for key in ["a", "b"] { harness.create(key, on: stream) }
+    #expect(harness.hub.counts.watches == 1)
+    harness.hub.otherWatchBytes = 0
+    harness.create("b", on: stream)
+    #expect(harness.hub.counts.watches == 2)
+  }
+
   /// J2: a watch without a start revision gets the events after the revision of its `created`
   /// response. One that starts at N gets everything from N on.
   @Test func startRevisions() throws {

@@ -12,6 +12,11 @@ struct MemoryBudgetTests {
     return MemoryLimit.ofCgroups { files[$0] }
   }
 
+  @Test func theProcessorsFollowTheMemory() {
+    let counts = [64 << 20, 2 << 30, 8 << 30].map { MemoryBudget(limitBytes: $0).processorsMax }
+    #expect(counts == [4, 4, 16])
+  }
+
   @Test func theLowestAncestorCountsInVersion2() {
     var files = [
       "/cg/a/b/memory.max": "max\n", "/cg/a/memory.max": "500\n", "/cg/c/memory.max": "1\n",

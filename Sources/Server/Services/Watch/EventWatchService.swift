@@ -28,6 +28,7 @@ final class EventWatchService: WatchService, @unchecked Sendable {
   private var holders: [CallID: AuthInfo] = [:]
   /// The counts that `statistics` already contains.
   private var reportedCounts = WatchCounts()
+  private var reportedBytes: Int = 0
 
   init(loop: RequestLoop) {
     self.loop = loop
@@ -37,7 +38,9 @@ final class EventWatchService: WatchService, @unchecked Sendable {
     output = WatchCallOutput(loop: loop)
     var limits = WatchLimits()
     limits.fragmentBytesMax = loop.shared.settings.requestBytesMax
-    limits.watchBytesMax = OverloadLimits.perLoop(1 << 30, divisor: 8)
+    // One connection may use half of the member's budget, however many event loops there are.
+    limits.sharedWatchBytesMax = OverloadLimits.watchBytesMax
+    limits.watchBytesMax = min(limits.watchBytesMax, OverloadLimits.watchBytesMax / 2)
     hub = WatchHub(
       store: loop.shared.store,
       output: output,
@@ -86,6 +89,7 @@ final class EventWatchService: WatchService, @unchecked Sendable {
       do throws(RPCStatus) {
         if let refusal = refusal(demand, call) { throw RPCStatus(refusal) }
         if holders[call.id] == nil { holders[call.id] = loop.callers.tokenHolder(of: call) }
+        hub.otherWatchBytes = statistics.watchBytes - reportedBytes
         clientWatches.add(try call.admitWatch()) { hub.create(demand, on: stream) }
       } catch {
         call.noteFailure(error)
@@ -237,6 +241,9 @@ final class EventWatchService: WatchService, @unchecked Sendable {
   private static let unreadablePause = TimeAmount.milliseconds(100)
 
   private func tellStatistics() {
+    let bytes: Int = hub.watchBytes
+    statistics.addWatchBytes(bytes - reportedBytes)
+    reportedBytes = bytes
     guard hub.counts != reportedCounts else { return }
     if hub.counts.streams != reportedCounts.streams {
       output.divideBudget(among: hub.counts.streams)

@@ -1,10 +1,11 @@
 import MartletWatch
 import Synchronization
 
-/// The numbers of watches for the metrics, over all event loops of a member. Thread-safe.
+/// The numbers of watches for the metrics and the limits, over all event loops of a member. Thread-safe.
 package final class WatchStatistics: Sendable {
   private let streamGauge = Atomic<Int>(0)
   private let watcherGauge = Atomic<Int>(0)
+  private let watchByteGauge = Atomic<Int>(0)
   private let slowWatcherGauge = Atomic<Int>(0)
   private let pendingEventGauge = Atomic<Int>(0)
   private let eventCounter = Atomic<Int>(0)
@@ -13,6 +14,7 @@ package final class WatchStatistics: Sendable {
   package var streams: Int { streamGauge.load(ordering: .relaxed) }
   /// Watches that exist.
   package var watchers: Int { watcherGauge.load(ordering: .relaxed) }
+  var watchBytes: Int { watchByteGauge.load(ordering: .relaxed) }
   /// Watches that are behind and read from the store's history.
   package var slowWatchers: Int { slowWatcherGauge.load(ordering: .relaxed) }
   /// Events on their way from the replica to the event loops.
@@ -27,6 +29,10 @@ package final class WatchStatistics: Sendable {
     Self.add(new.watches - old.watches, to: watcherGauge)
     Self.add(new.slowWatches - old.slowWatches, to: slowWatcherGauge)
     Self.add(new.eventsSent - old.eventsSent, to: eventCounter)
+  }
+
+  func addWatchBytes(_ count: Int) {
+    Self.add(count, to: watchByteGauge)
   }
 
   func addPendingEvents(_ count: Int) {
