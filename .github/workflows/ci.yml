@@ -46,6 +46,35 @@ jobs:
           path: .build/test-logs
           include-hidden-files: true
 
+  # The README's two commands in the default official image, the oldest system and the newest Swift.
+  images:
+    strategy:
+      fail-fast: false
+      matrix:
+        image: ["swift:6.3", "swift:6.3-jammy", "swift:latest"]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container:
+      image: ${{ matrix.image }}
+      options: --init
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Allow git to read the checkout
+        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Build the server
+        run: Tests/install && swift run -c release martlet --version
+      - name: Run the default tier
+        run: Tests/run
+      - name: Upload the logs
+        if: failure() || cancelled()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-image-${{ strategy.job-index }}-${{ github.run_attempt }}
+          path: .build/test-logs
+          include-hidden-files: true
+
   # Only a debug build has all assertions and the checks of exclusive access.
   debug:
     runs-on: ubuntu-24.04

@@ -4,6 +4,8 @@ import json
 import pathlib
 import re
 import shutil
+import subprocess
+import sys
 import urllib.parse
 from typing import NamedTuple
 
@@ -85,7 +87,24 @@ def static_libraries() -> list[Component]:
         archive = pathlib.Path(output("clang", f"-print-file-name=lib{name}.a").strip()).resolve()
         licences[str(archive)] = LIBRARIES.get(name) or fail(f"add lib{name} to components.py")
     owners = [line.split(": ") for line in output("dpkg-query", "--search", *licences).splitlines()]
-    return sorted(debian_component(package, licences[archive]) for package, archive in owners)
+    components = sorted(debian_component(package, licences[archive]) for package, archive in owners)
+    for warning in security_warnings(components):
+        print(f"warning: {warning}", file=sys.stderr)
+    return components
+
+
+def security_warnings(components: list[Component]) -> list[str]:
+    """By apt's current lists. A user cannot update a library that is linked statically."""
+    installed = {component.name: component.version for component in components}
+    rows = [[field.strip() for field in line.split("|")] for line in output("apt-cache", "madison", *installed).splitlines()]
+    if not rows:
+        return ["apt has no package lists, so pending security updates are unknown; run apt-get update"]
+    return [f"{name} {installed[name]} has the security update {version}; run apt-get upgrade, and build again"
+            for name, version, origin in rows if "-security" in origin and is_newer(version, installed[name])]
+
+
+def is_newer(version: str, other: str) -> bool:
+    return subprocess.run(["dpkg", "--compare-versions", version, "gt", other], check=False).returncode == 0
 
 
 def image_data() -> list[Component]:

@@ -41,8 +41,8 @@ def build(*options, root: pathlib.Path = ROOT) -> pathlib.Path:
     os.environ.setdefault("MARTLET_COMMIT", commit())
     # The checkout's own build has other flags, and would be compiled again.
     scratch = root / (".build/packaged" if root == ROOT else ".build")
-    command = ["swift", "build", "-c", "release", "--package-path", root, "--scratch-path", scratch,
-               "-Xswiftc", WITHOUT_BUGS, *options]
+    command = ["swift", "build", "-c", "release", "--build-system", "native", "--package-path", root,
+               "--scratch-path", scratch, "-Xswiftc", WITHOUT_BUGS, *options]
     for program in PROGRAMS:
         if subprocess.run([*command, "--product", program], check=False).returncode != 0:
             fail(f"{program} failed to build")

@@ -20,6 +20,7 @@ class Authority:
         self.name = name
         self.key(name)
         openssl("req", "-x509", "-new", "-key", f"{name}.key", "-subj", f"/CN=test {name}",
+                "-addext", "keyUsage=critical,keyCertSign,cRLSign",
                 "-days", str(days), "-out", f"{name}.pem", cwd=folder)
         (self.folder / f"{name}.index").write_text("")
         (self.folder / f"{name}.conf").write_text(

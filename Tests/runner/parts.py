@@ -25,6 +25,8 @@ COVERAGE_TEST = "everyNamedStateIsReached"
 CACHE_BYTECODE = {"PYTHONDONTWRITEBYTECODE": ""}
 BENCHMARKS = ("switch", "compare", "compare_cluster", "failover", "library", "v2", "store", "backup", "real", "load", "handshakes",
               "recovery", "memory", "partial")
+# The cases of Tests/systems/run.
+SYSTEMS = ("debian-13", "debian-sid", "oldest-libraries", "newest-libraries", "swift-build", "processors", "pythons")
 LONG_FORM = {"MARTLET_LONG": "1"}
 SHORT_FORM = {"MARTLET_LONG": "0"}
 # Chosen here, so that the command that repeats a failure has it.
@@ -104,6 +106,7 @@ PARTS = {
     "long": [python_tests("long", all_tools, workers=3, variables=LONG_FORM)],
     "dependents": [python_tests("dependents", tools, workers=1, variables=LONG_FORM | REUSE_BORINGSSL)],
     "endurance": [python_tests("endurance", tools, workers=1, releases=["0.3.0"], variables=LONG_FORM)],
+    **{name: [command(name, f"Tests/systems/run {name}", all_tools)] for name in SYSTEMS},
 }
 
 # These install nothing.

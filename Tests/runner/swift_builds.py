@@ -9,6 +9,9 @@ from collections.abc import Mapping, Sequence
 
 from runner.steps import ROOT, Result, Step, command
 
+# The steps use the layout of this build system, which is not the default from Swift 6.4 on.
+NATIVE = ["--build-system", "native"]
+
 
 @dataclasses.dataclass(frozen=True)
 class Build:
@@ -19,7 +22,7 @@ class Build:
     variables: Mapping[str, str] = dataclasses.field(default_factory=dict)
 
     def step(self, *needs: Step) -> Step:
-        line = shlex.join(["swift", "build", "--build-tests", *self.options])
+        line = shlex.join(["swift", "build", "--build-tests", *NATIVE, *self.options])
         return command(f"{self.name} build", line, *needs, **self.variables)
 
 
@@ -54,6 +57,6 @@ def find_warnings(root: pathlib.Path) -> list[Result]:
         return [Result("the build has saved no diagnostics", "", "failed")]
     own_file = re.compile(re.escape(bytes(root)) + rb"/((?:Sources|Tests)/[ -~]+?\.swift)")
     files = {name.decode() for path in saved for name in own_file.findall(path.read_bytes())}
-    return [Result(file, f"touch {shlex.quote(file)} && swift build -c release --build-tests", "failed",
+    return [Result(file, f"touch {shlex.quote(file)} && swift build -c release --build-tests {shlex.join(NATIVE)}", "failed",
                    reason="the compiler has a warning for this file")
             for file in sorted(files) if (root / file).exists()]

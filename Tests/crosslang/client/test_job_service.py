@@ -26,7 +26,7 @@ from support.credentials import listed
 pytestmark = pytest.mark.long("dependents")
 
 EXAMPLE = ROOT / "Sources/Client/Examples/job-service"
-BUILD_FLAGS = ["-debug-info-format", "none", "--disable-index-store"]
+BUILD_FLAGS = ["--build-system", "native", "-debug-info-format", "none", "--disable-index-store"]
 PREFIX = "job-service/"
 PATIENCE_SECONDS = 120
 TOKEN_SECONDS = 5

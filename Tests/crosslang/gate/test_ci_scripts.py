@@ -33,18 +33,75 @@ def test_without_history_the_build_of_a_release_fails(checkout):
     assert "no git history" in done.stderr
 
 
-def test_missing_libraries_are_reported_with_the_command_that_installs_them(tmp_path):
+def library_table() -> list[list[str]]:
+    """The name, the versions and the two packages of each library."""
+    text = (ROOT / "Sources/Guides/install.md").read_text()
+    return re.findall(r"^\| ([\w-]+) \| (.+) \| `(.+)` \| `(.+)` \|$", text, re.MULTILINE)
+
+
+def system_with(folder: pathlib.Path, **scripts: str) -> dict[str, str]:
+    """The environment of a machine without apt, with these programs and those that Tests/install needs."""
+    folder.mkdir()
+    for name in ("bash", "sh", "cat", "dirname", "grep", "id", "ln", "mkdir", "realpath", "rm", "sed", "sort", "uname", "clang"):
+        if name not in scripts:
+            (folder / name).symlink_to(shutil.which(name))
+    for name, body in {"sudo": 'exec "$@"', **scripts}.items():
+        (folder / name).write_text(f"#!/bin/sh\n{body}\n")
+        (folder / name).chmod(0o755)
+    return {"PATH": str(folder)}
+
+
+def test_missing_libraries_are_named(tmp_path):
     done = run(ROOT / "Tests/install", "--check",
                env={"PATH": os.environ["PATH"], "PKG_CONFIG_LIBDIR": str(tmp_path)})
-    assert done.returncode == 1 and "apt-get install libprotobuf-c-dev" in done.stderr
+    assert done.returncode == 1 and "libprotobuf-c" in done.stderr and "lmdb" in done.stderr
+
+
+def test_dnf_installs_only_the_missing_libraries(tmp_path):
+    record = tmp_path / "installed"
+    environment = system_with(tmp_path / "bin", dnf=f'echo "$@" >{record}',
+                              **{"pkg-config": f'[ "$2" != lmdb ] || [ -e {record} ]'})
+    done = run(ROOT / "Tests/install", env=environment)
+    assert done.returncode == 0, done.stderr
+    assert re.findall(r"pkgconfig\(.*?\)", record.read_text()) == ["pkgconfig(lmdb)"]
+
+
+def test_without_apt_a_missing_client_is_named(tmp_path):
+    done = run(ROOT / "Tests/install", "--clients", env=system_with(tmp_path / "bin", curl="", openssl=""))
+    assert done.returncode == 1 and "need etcdctl in PATH" in done.stderr
+
+
+def test_a_mac_is_pointed_to_the_containers(tmp_path):
+    done = run(ROOT / "Tests/install", env=system_with(tmp_path / "bin", uname="echo Darwin"))
+    assert done.returncode == 1 and ".devcontainer" in done.stderr
+
+
+@pytest.mark.parametrize(("library", "header", "macro", "value"), [
+    ("nghttp2", "nghttp2/nghttp2.h", "NGHTTP2_VERSION_NUM", "0x012a00"),
+    ("OpenSSL", "openssl/x509v3.h", "OPENSSL_VERSION_NUMBER", "0x1010117f"),
+    ("protobuf-c", "protobuf-c/protobuf-c.h", "PROTOBUF_C_VERSION_NUMBER", "1003002"),
+    ("zlib", "zlib.h", "ZLIB_VERNUM", "0x1280"),
+    ("LMDB", "lmdb.h", "MDB_VERSION_PATCH", "23"),
+    ("LMDB", "lmdb.h", "MDB_VERSION_MAJOR", "1"),
+    ("Zstandard", "zstd.h", "ZSTD_VERSION_NUMBER", "10407"),
+    ("Expat", "expat.h", "XML_MINOR_VERSION", "1"),
+    ("libxcrypt", "crypt.h", "XCRYPT_VERSION_MINOR", "3"),
+])
+def test_an_unsupported_version_is_named_as_in_the_guide(tmp_path, library, header, macro, value):
+    (tmp_path / header).parent.mkdir(exist_ok=True)
+    (tmp_path / header).write_text(f"#include_next <{header}>\n#undef {macro}\n#define {macro} {value}\n")
+    done = run(ROOT / "Tests/install", "--check", env={**os.environ, "CPATH": str(tmp_path)})
+    versions, = (row[1] for row in library_table() if row[0] == library)
+    assert (done.returncode, done.stderr.splitlines()[1:]) == (1, [f"Martlet needs {library} {versions}"])
 
 
 def test_the_compiler_names_the_package_of_a_missing_header():
     folder = ROOT / "Sources/Support/C"
+    packages = {apt: dnf for _, _, apt, dnf in library_table()}
     for file in [*folder.glob("*/shim.h"), folder / "CProto/include/Generated/kv.pb-c.h"]:
         done = run("clang", "-E", "-nostdlibinc", "-I", folder / "CProto/required", file)
-        package = re.search(r"error: .*Tests/install, or: sudo apt-get install ([\w-]+)", done.stderr)
-        assert package and package[1] in (ROOT / "Tests/install").read_text(), done.stderr
+        named = re.search(r"error: .*Tests/install, or install ([\w-]+) \(apt\) or ([\w-]+) \(dnf\)", done.stderr)
+        assert named and packages[named[1]] == named[2] and named[1] in (ROOT / "Tests/install").read_text(), done.stderr
 
 
 @pytest.mark.parametrize(("target", "version", "is_stale", "expected"), [

@@ -137,5 +137,5 @@ def test_a_warning_fails_the_gate_and_not_the_build(tmp_path):
     assert find_warnings(tmp_path), "a check without a build proves nothing"
     for body, expected in [("var unused = 1", ["Sources/A/A.swift"]), ("", [])]:
         (tmp_path / "Sources/A/A.swift").write_text(f"func f() {{ {body} }}\n")
-        subprocess.run(["swift", "build", "-c", "release"], cwd=tmp_path, check=True)
+        subprocess.run(["swift", "build", "-c", "release", "--build-system", "native"], cwd=tmp_path, check=True)
         assert [result.name for result in find_warnings(tmp_path)] == expected

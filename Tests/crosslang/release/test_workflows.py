@@ -22,8 +22,8 @@ def test_containers_get_micromamba_and_upload_their_logs(workflow: str) -> None:
     assert containers
     for steps in containers:
         tests = [index for index, step in enumerate(steps) if re.search(r"Tests/|\.ci/", step.get("run", ""))]
-        is_quick = steps[tests[-1]]["run"] == "Tests/run --quick"
-        assert is_quick or using("setup-micromamba", steps[:tests[0]])
+        needs_no_tools = steps[tests[-1]]["run"] in ("Tests/run", "Tests/run --quick")
+        assert needs_no_tools or using("setup-micromamba", steps[:tests[0]])
         assert any("failure()" in step.get("if", "") for step in using("upload-artifact", steps[tests[-1]:]))
 
 
