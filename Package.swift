@@ -366,8 +366,7 @@ let package = Package(
       "Consensus/Peer",
       on: [
         "Base", "Compression", "Events", "EventLoops", "HTTP2", "Proto", "InternalProto", "RPC",
-        "RPCServer",
-        "TLS", "Membership", "Raft", "Replica",
+        "RPCServer", "TLS", "Membership", "Raft", "Replica",
       ],
       [nioCore, nioPosix, logging, deque]
     ),
@@ -488,9 +487,8 @@ let package = Package(
       "Server/MartletServer",
       on: [
         "Base", "Crypto", "Events", "Files", "JSON", "Prometheus", "Threads", "YAML", "EventLoops",
-        "Proto",
-        "InternalProto", "RPC", "RPCServer", "TLS", "Auth", "Storage", "MVCC", "Lease", "Log",
-        "MemberFiles", "Membership", "Raft", "Replica", "Peer", "EtcdFiles", "Configuration",
+        "Proto", "InternalProto", "RPC", "RPCServer", "TLS", "Auth", "Storage", "MVCC", "Lease",
+        "Log", "MemberFiles", "Membership", "Raft", "Replica", "Peer", "EtcdFiles", "Configuration",
         "Enrollment", "JSONGateway", "Telemetry", "Member", "Services", "V2Keys", "ObjectStore",
         "BackupFormat", "Archiver", "Standby", "Startup", "Repair", "StartRules",
       ],
@@ -510,10 +508,9 @@ let package = Package(
       "Start/Startup",
       on: [
         "Base", "Flags", "Discovery", "EventLoops", "Proto", "InternalProto", "RPC", "TLS",
-        "Membership",
-        "Replica", "Peer", "Configuration", "Standby", "Enrollment", "Crypto", "Events", "Files",
-        "JSON", "Sockets", "Storage", "Log", "MemberFiles", "Raft", "Repair", "EtcdFiles", "Member",
-        "StartRules",
+        "Membership", "Replica", "Peer", "Configuration", "Standby", "Enrollment", "Crypto",
+        "Events", "Files", "JSON", "Sockets", "Storage", "Log", "MemberFiles", "Raft", "Repair",
+        "EtcdFiles", "Member", "StartRules",
       ],
       [nioCore, nioPosix, logging],
       settings: unoptimized
@@ -525,9 +522,8 @@ let package = Package(
       "Management/Enrollment",
       on: [
         "Base", "Crypto", "Files", "Flags", "Threads", "EventLoops", "Proto", "InternalProto",
-        "Sockets", "RPC",
-        "RPCServer", "TLS", "Credentials", "Auth", "MemberFiles", "Membership", "Raft", "Replica",
-        "Peer", "Configuration", "Member", "Repair",
+        "Sockets", "RPC", "RPCServer", "TLS", "Credentials", "Auth", "MemberFiles", "Membership",
+        "Raft", "Replica", "Peer", "Configuration", "Member", "Repair",
       ],
       [nioCore, nioPosix, logging],
       settings: unoptimized
@@ -536,10 +532,9 @@ let package = Package(
       "Management/Pod",
       on: [
         "Base", "Crypto", "Files", "Flags", "JSON", "Threads", "EventLoops", "Proto",
-        "InternalProto", "Sockets",
-        "HTTPClient", "TLS", "MemberFiles", "Membership", "PodRules", "Raft", "Replica", "Peer",
-        "Configuration", "Enrollment", "Telemetry", "Member", "MartletServer", "ObjectStore",
-        "EtcdFiles", "Repair",
+        "InternalProto", "Sockets", "HTTPClient", "TLS", "MemberFiles", "Membership", "PodRules",
+        "Raft", "Replica", "Peer", "Configuration", "Enrollment", "Telemetry", "Member",
+        "MartletServer", "ObjectStore", "EtcdFiles", "Repair",
       ],
       [nioCore, nioPosix, nioHTTP1, logging],
       settings: unoptimized + testable

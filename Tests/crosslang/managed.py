@@ -7,10 +7,10 @@ import shutil
 import subprocess
 import tempfile
 import time
-from typing import Self
 
 from cluster_load import eventually
 from harness import START_SECONDS, Member, environment_for, martlet_binary
+from typing_extensions import Self
 
 CTL_SECONDS = 60
 

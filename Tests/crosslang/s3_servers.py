@@ -22,12 +22,12 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator
-from typing import Self
 
 import boto3
 import botocore.config
 import botocore.exceptions
 from harness import ROOT, START_SECONDS, Member, free_port
+from typing_extensions import Self
 
 BUCKET = "backups"
 REGION = "us-east-1"

@@ -51,7 +51,8 @@ BY_PATH = f'.package(name: "martlet", path: "{ROOT}")'
 
 def swift(folder: pathlib.Path, *arguments: str) -> str:
     """What the command prints; the compiler may not warn of anything."""
-    done = subprocess.run(["swift", *arguments], cwd=folder, text=True, stdout=subprocess.PIPE,
+    layout = ["--build-system", "native"] if arguments[0] == "build" else []
+    done = subprocess.run(["swift", *arguments, *layout], cwd=folder, text=True, stdout=subprocess.PIPE,
                           stderr=subprocess.STDOUT, timeout=BUILD_SECONDS)
     assert done.returncode == 0, done.stdout
     warnings = [line for line in done.stdout.splitlines() if re.search(r":\d+:\d+: warning:", line)]

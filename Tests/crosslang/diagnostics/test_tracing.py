@@ -9,7 +9,6 @@ import os
 import socket
 import threading
 import urllib.request
-from typing import Self
 
 import grpc
 import pytest
@@ -19,6 +18,7 @@ from harness import Member, free_port
 from member_tools import wait_for_log
 from opentelemetry.proto.collector.trace.v1 import trace_service_pb2, trace_service_pb2_grpc
 from opentelemetry.proto.trace.v1.trace_pb2 import Span
+from typing_extensions import Self
 
 pytestmark = pytest.mark.slow
 

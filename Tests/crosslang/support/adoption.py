@@ -7,13 +7,13 @@ import socket
 import subprocess
 import threading
 from collections.abc import Callable, Iterator
-from typing import Self
 
 import grpc
 from certificates import Authority
 from cluster_load import eventually
 from harness import START_SECONDS, free_port, martlet_binary
 from managed import CTL_SECONDS, ManagedCluster, ManagedMember, environment
+from typing_extensions import Self
 
 from support.credentials import Files
 

@@ -8,11 +8,11 @@ import pathlib
 import shutil
 import ssl
 import threading
-from typing import Self
 
 import grpc
 from cluster_load import eventually
 from managed import CTL_SECONDS, ManagedCluster, ManagedMember
+from typing_extensions import Self
 
 # A PutRequest for the key "load", and a linearizable RangeRequest.
 REQUESTS = {"/etcdserverpb.KV/Put": b"\x0a\x04load\x12\x01v", "/etcdserverpb.KV/Range": b"\x0a\x04load"}

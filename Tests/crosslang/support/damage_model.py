@@ -10,12 +10,12 @@ import os
 import queue
 import random
 import threading
-from typing import Self
 
 import damage
 import grpc
 from cluster_load import API, CHANNEL_OPTIONS, eventually
 from harness import Cluster, Member
+from typing_extensions import Self
 
 # The first revisions write keys that never change again. Later ones write the hot keys in turn.
 FIRST, FIRST_HOT, HOT_COUNT = 2, 100, 20

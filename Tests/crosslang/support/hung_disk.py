@@ -11,6 +11,7 @@ import threading
 import typing
 
 from harness import Member
+from typing_extensions import Self
 
 
 class Site(typing.NamedTuple):
@@ -61,7 +62,7 @@ class HungDisk:
             else:
                 link.close()
 
-    def __enter__(self) -> typing.Self:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_) -> None:

@@ -5,11 +5,11 @@ import os
 import pathlib
 import signal
 import subprocess
-from typing import Self
 
 import managed
 from cluster_load import eventually
 from harness import START_SECONDS, STOP_SECONDS, martlet_binary
+from typing_extensions import Self
 
 
 class Namespaces:

@@ -4,9 +4,9 @@ import contextlib
 import socket
 import threading
 import time
-from typing import Self
 
 from harness import free_port
+from typing_extensions import Self
 
 
 class SlowLink:

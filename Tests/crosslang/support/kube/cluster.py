@@ -6,9 +6,9 @@ import shutil
 import tempfile
 import threading
 import traceback
-from typing import Self
 
 from cluster_load import eventually
+from typing_extensions import Self
 
 from support.kube.api_server import APIServer
 from support.kube.kubelet import Pod
