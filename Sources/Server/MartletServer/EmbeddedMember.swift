@@ -135,8 +135,8 @@ public final class EmbeddedMember: Sendable {
   /// Refuses new calls, waits up to `drainSeconds` for those in progress, writes what is in memory
   /// to disk, and closes the files. Calling it again does nothing.
   ///
-  /// If a disk does not respond for 25 seconds, or the stop takes ten minutes, it returns, and the files stay open until the disk responds. No acknowledged write is lost.
-  /// The threads of its event loops stay idle, and the next member in this process reuses them.
+  /// If a disk does not respond for 25 seconds, or the stop takes ten minutes, it returns, and the files stay open until the disk
+  /// responds. No acknowledged write is lost. The threads of its event loops stay idle, and the next member in this process reuses them.
   public func stop() async {
     _ = await stopInTime()
   }

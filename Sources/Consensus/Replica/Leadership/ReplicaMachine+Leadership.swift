@@ -105,7 +105,7 @@ extension ReplicaMachine {
   /// Whether the other voters are a quorum. Otherwise they need this leader's disk anyway, which may be only slow.
   private var isReplaceable: Bool {
     let voters: [Progress] = raft.progress.filter { !$0.isLearner }
-    return voters.count { $0.id != configuration.memberID && $0.isRecentlyActive } > voters.count
-      / 2
+    let others: Int = voters.count { $0.id != configuration.memberID && $0.isRecentlyActive }
+    return others > voters.count / 2
   }
 }
