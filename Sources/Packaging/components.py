@@ -89,7 +89,7 @@ def static_libraries() -> list[Component]:
     owners = [line.split(": ") for line in output("dpkg-query", "--search", *licences).splitlines()]
     components = sorted(debian_component(package, licences[archive]) for package, archive in owners)
     for warning in security_warnings(components):
-        print(f"warning: {warning}", file=sys.stderr)
+        print(f"{pathlib.Path(sys.argv[0]).name}: warning: {warning}", file=sys.stderr)
     return components
 
 
