@@ -142,9 +142,14 @@ final class StatusChecker {
 
   private func ask(_ host: SimulatedHost) async {
     let begin: UInt64 = simulation.now
-    let before: [MemberID: Variant?] = data
+    var before: [MemberID: Variant?] = data
     var response = await ClusterObservation(host) { await host.observe($0) }.run()
     guard !host.member.tasks.hasEnded, simulation.counts[.forks] == 0 else { return }
+    // A member can receive a snapshot, report, and lose its data again within one request.
+    for observed in response.members where observed.report?.appliedIndex ?? 0 > 0 {
+      let id = MemberID(observed.listed?.member?.id ?? 0)
+      if before[id] == .some(nil) { before.removeValue(forKey: id) }
+    }
     let problem: String? = lastingProblem(since: begin, before)
     // Without a problem, no verdict is wrong. One that is Healthy shows that the check can fail.
     guard problem != nil || simulation.counts[.healthyVerdicts] == 0 else { return }
