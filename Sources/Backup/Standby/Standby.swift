@@ -121,11 +121,11 @@ package final class Standby: Sendable {
   /// Why the standby's data may be falling behind the backup; nil while it follows.
   package var failure: String? {
     let state = status.current
-    if let failure = state.failure ?? member.local.status.current.logState.failure {
-      return failure
-    }
+    if let failure = state.failure { return failure }
     if lastActivity.age > Self.stalenessMax {
-      return StandbyError.unresponsive(url: source.store.url).description
+      // The follower also waits for this member's own disk.
+      return member.local.status.current.logState.failure
+        ?? StandbyError.unresponsive(url: source.store.url).description
     }
     return state.available == nil ? StandbyError.notListed(url: source.store.url).description : nil
   }

@@ -53,7 +53,7 @@ package struct OverloadLimits: Hashable, Sendable {
   private static let processorsPerLoop: Int = 2
 
   /// The size of a buffer that each event loop has, and that has `bytes` when there is enough memory. With as many loops
-  /// as the memory allows, they take at most `1 / divisor` of it, but each has room for a request of the usual maximum size.
+  /// as the memory allows, they take at most `1 / divisor` of it, but each can hold a request of the usual maximum size.
   package static func perLoop(_ bytes: Int, divisor: Int = 4) -> Int {
     let budget: MemoryBudget = .process
     let loopsMax: Int = budget.processorsMax / processorsPerLoop

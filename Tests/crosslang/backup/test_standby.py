@@ -25,8 +25,11 @@ from cluster_load import API, Load, eventually
 from console import Console, base64_of
 from harness import START_SECONDS, Member, etcd_program, etcdctl, free_port
 from member_tools import fail, martletctl, rows, settings, succeed, tool, wait_for_log
+from support import fixtures
+from support.slow_sync import FaultyDisk
 from support.status import Operator, remedy
 
+sync_program = fixtures.sync_program
 pytestmark = pytest.mark.slow
 
 RAISE = 1_000_000_000
@@ -280,6 +283,20 @@ def hanging_bucket(folder: pathlib.Path, monkeypatch):
         finally:
             released.set()
             server.shutdown()
+
+
+def test_its_own_hung_disk_is_named_but_not_at_once(site, sync_program):
+    """A failure takes the standby out of a load balancer, which a short hang must not do."""
+    site.primary.start()
+    revision, standby = site.put("a"), site.standby()
+    disk = FaultyDisk(standby, sync_program)
+    wait_for(standby.start(), revision)
+    with disk.being("hung"):
+        begin = time.monotonic()
+        revision = site.put("b")
+        failure = eventually("a failure", lambda: report(standby).get("failure"))
+        assert "write to the log" in failure and time.monotonic() - begin > 5
+    wait_for(standby, revision)
 
 
 def test_hanging_target_and_abandoned_promotions(site, monkeypatch):
