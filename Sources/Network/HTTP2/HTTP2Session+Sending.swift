@@ -104,6 +104,7 @@ extension HTTP2Session {
 
   /// A stream has much to send, and others must not wait until all of it is sent. From then on nghttp2
   /// continues with another stream after each of its frames; otherwise it would send the whole body first.
+  /// A client cannot choose: from 1.65 on, nghttp2 sends its oldest stream first, so bulk streams need connections of their own.
   private func startInterleaving(_ state: UnsafeMutablePointer<StreamState>) {
     if state.pointee.bufferedBytes >= configuration.streamBufferedBytesHigh {
       state.pointee.flags.insert(.aboveHigh)

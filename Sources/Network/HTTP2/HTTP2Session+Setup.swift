@@ -26,6 +26,8 @@ extension HTTP2Session {
     )
     // See HTTP2Session+Messages.
     if role == .server { nghttp2_option_set_no_http_messaging(option, 1) }
+    // gRPC for Go, and therefore etcd, does not escape a space at the end of an error's message.
+    martlet_nghttp2_accept_padded_values(option)
     // `HTTP2Session` has its own limits, by the time that is passed in. nghttp2 would read a clock, and would count the late
     // responses to cancelled calls as abuse.
     martlet_nghttp2_disable_rate_limits(option)

@@ -36,6 +36,19 @@ struct ExchangeTests {
     #expect(frames.map(\.flags) == [Raw.endHeaders, 0, Raw.endHeaders | Raw.endStream])
   }
 
+  @Test func responseValueMayEndWithSpace() throws {
+    let pair = SessionPair()
+    let trailers = HeaderBlock([("grpc-status", "3"), ("grpc-message", "no such key: ")])
+    pair.serverSide.onEnd = { [unowned pair] stream in
+      pair.server.respond(stream, headers: Blocks.response, trailers: trailers) { _ in }
+    }
+    let id = try #require(pair.send([1]))
+    pair.pump()
+    let answered = try #require(pair.clientSide.seen[id])
+    #expect(answered.blocks.last == "trailers end: grpc-status=3 grpc-message=no such key: ")
+    #expect(answered.closedCodes == [0])
+  }
+
   @Test func manyStreamsAtOnce() {
     let pair = SessionPair()
     pair.echo()

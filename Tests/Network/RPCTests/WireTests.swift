@@ -44,7 +44,8 @@ import Testing
   @Test(arguments: [
     ("etcdserver: key is not provided", "etcdserver: key is not provided"),
     ("100%", "100%25"), ("a\nb", "a%0Ab"), ("caf\u{e9} \u{2713}", "caf%C3%A9 %E2%9C%93"), ("", ""),
-    ("\u{7f}~ ", "%7F~ "),
+    ("\u{7f}~", "%7F~"), ("no such key: ", "no such key:%20"), ("  a  ", "%20 a %20"),
+    (" ", "%20"),
   ])
   func encodes(text: String, wire: String) {
     #expect(PercentCoding.encode(text) == wire)

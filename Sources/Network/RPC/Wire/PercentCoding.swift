@@ -7,7 +7,11 @@ package enum PercentCoding {
     _ text: String,
     isPlain: (UInt8) -> Bool = { $0 >= 0x20 && $0 <= 0x7E && $0 != UInt8(ascii: "%") }
   ) -> String {
-    encode(bytes: text.utf8, isPlain: isPlain)
+    var encoded: String = encode(bytes: text.utf8, isPlain: isPlain)
+    // HTTP/2 forbids spaces at the ends of a header's value.
+    if encoded.first == " " { encoded = "%20" + encoded.dropFirst() }
+    if encoded.last == " " { encoded = encoded.dropLast() + "%20" }
+    return encoded
   }
 
   package static func encode(bytes: some Collection<UInt8>, isPlain: (UInt8) -> Bool) -> String {

@@ -11,7 +11,7 @@
 // The calls that some versions lack. The loaded library decides, because distributions add these functions to old versions, and
 // because a program may run with a newer library than it was built with.
 
-#if NGHTTP2_VERSION_NUM < 0x013100
+#if NGHTTP2_VERSION_NUM < 0x013000
 typedef struct {
     uint32_t urgency;
     int inc;
@@ -20,6 +20,7 @@ typedef struct {
 
 __attribute__((weak)) int nghttp2_session_change_extpri_stream_priority(nghttp2_session *, int32_t, const nghttp2_extpri *, int);
 __attribute__((weak)) void nghttp2_option_set_max_continuations(nghttp2_option *, size_t);
+__attribute__((weak)) void nghttp2_option_set_no_rfc9113_leading_and_trailing_ws_validation(nghttp2_option *, int);
 __attribute__((weak)) void nghttp2_option_set_stream_reset_rate_limit(nghttp2_option *, uint64_t, uint64_t);
 __attribute__((weak)) void nghttp2_option_set_glitch_rate_limit(nghttp2_option *, uint64_t, uint64_t);
 
@@ -32,13 +33,20 @@ static inline void martlet_nghttp2_set_continuations_max(nghttp2_option *option,
     if (nghttp2_option_set_max_continuations) nghttp2_option_set_max_continuations(option, count);
 }
 
+/// Accepts header values that begin or end with white space. Versions before 1.49 always do that, and 1.49 never.
+static inline void martlet_nghttp2_accept_padded_values(nghttp2_option *option) {
+    if (nghttp2_option_set_no_rfc9113_leading_and_trailing_ws_validation) {
+        nghttp2_option_set_no_rfc9113_leading_and_trailing_ws_validation(option, 1);
+    }
+}
+
 /// Turns off the limits on resets and on glitches.
 static inline void martlet_nghttp2_disable_rate_limits(nghttp2_option *option) {
     if (nghttp2_option_set_stream_reset_rate_limit) nghttp2_option_set_stream_reset_rate_limit(option, INT64_MAX, 0);
     if (nghttp2_option_set_glitch_rate_limit) nghttp2_option_set_glitch_rate_limit(option, INT64_MAX, 0);
 }
 
-/// Lets other streams send between the frames of this one. Versions before 1.49 always do that. It fails only when memory has
+/// Lets other streams send between the frames of this one. Versions before 1.48 always do that. It fails only when memory has
 /// run out, and the order then stays as it is.
 static inline void martlet_nghttp2_interleave(nghttp2_session *session, int32_t stream) {
     // The default urgency of RFC 9218.
