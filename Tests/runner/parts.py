@@ -26,7 +26,7 @@ CACHE_BYTECODE = {"PYTHONDONTWRITEBYTECODE": ""}
 BENCHMARKS = ("switch", "compare", "compare_cluster", "failover", "library", "v2", "store", "backup", "real", "load", "handshakes",
               "recovery", "memory", "partial")
 # The cases of Tests/systems/run.
-SYSTEMS = ("debian-13", "debian-sid", "oldest-libraries", "newest-libraries", "swift-build", "processors", "pythons")
+SYSTEMS = ("debian-13", "debian-sid", "oldest-libraries", "newest-libraries", "swift-build", "processors", "oldest-python")
 LONG_FORM = {"MARTLET_LONG": "1"}
 SHORT_FORM = {"MARTLET_LONG": "0"}
 # Chosen here, so that the command that repeats a failure has it.

@@ -7,9 +7,11 @@ import functools
 import os
 import pathlib
 import re
+import subprocess
 import sys
 
 import pytest
+from harness import etcd_program
 from runner.parts import PARTS
 from runner.releases import LAST, RELEASES
 from runner.steps import ROOT
@@ -117,8 +119,16 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Func
         items[:] = [item for item in items if is_in(part, item)]
 
 
+def etcdctl_version() -> str:
+    output = subprocess.check_output([etcd_program("etcdctl", "3.4"), "version"], env={"ETCDCTL_API": "3"}, text=True)
+    return output.split()[2]
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
+    if item.get_closest_marker("no_etcdctl_3_3") and etcdctl_version().startswith("3.3."):
+        item.add_marker(pytest.mark.may_skip("etcdctl"))
+        pytest.skip("needs etcdctl 3.4 or later")
     if item.get_closest_marker("root") and os.geteuid() != 0:
         pytest.skip("needs root")
     if item.get_closest_marker("long") and not IS_LONG:
