@@ -39,15 +39,17 @@ def library_table() -> list[list[str]]:
     return re.findall(r"^\| ([\w-]+) \| (.+) \| `(.+)` \| `(.+)` \|$", text, re.MULTILINE)
 
 
-def system_with(folder: pathlib.Path, **scripts: str) -> dict[str, str]:
-    """The environment of a machine without apt, with these programs and those that Tests/install needs."""
+def system_with(folder: pathlib.Path, **scripts: str | None) -> dict[str, str]:
+    """The environment of a machine without apt, with these programs and those that Tests/install needs. None omits one."""
     folder.mkdir()
-    for name in ("bash", "sh", "cat", "dirname", "grep", "id", "ln", "mkdir", "realpath", "rm", "sed", "sort", "uname", "clang"):
+    for name in ("bash", "sh", "cat", "dirname", "grep", "id", "ln", "mkdir", "realpath", "rm", "sed", "sort", "uname", "clang",
+                 "env", "mktemp", "swift"):
         if name not in scripts:
             (folder / name).symlink_to(shutil.which(name))
     for name, body in {"sudo": 'exec "$@"', **scripts}.items():
-        (folder / name).write_text(f"#!/bin/sh\n{body}\n")
-        (folder / name).chmod(0o755)
+        if body is not None:
+            (folder / name).write_text(f"#!/bin/sh\n{body}\n")
+            (folder / name).chmod(0o755)
     return {"PATH": str(folder)}
 
 
@@ -64,6 +66,35 @@ def test_dnf_installs_only_the_missing_libraries(tmp_path):
     done = run(ROOT / "Tests/install", env=environment)
     assert done.returncode == 0, done.stderr
     assert re.findall(r"pkgconfig\(.*?\)", record.read_text()) == ["pkgconfig(lmdb)"]
+
+
+def test_an_unreachable_source_of_apt_does_not_stop_the_installation(tmp_path):
+    record = tmp_path / "installed"
+    environment = system_with(tmp_path / "bin", **{"apt-get": f'[ "$1" = install ] || exit 100; echo "$@" >{record}',
+                                                   "pkg-config": f'[ "$2" != lmdb ] || [ -e {record} ]'})
+    done = run(ROOT / "Tests/install", env=environment)
+    assert done.returncode == 0 and "liblmdb-dev" in record.read_text(), done.stderr
+
+
+@pytest.mark.parametrize(("programs", "advice"), [
+    ({}, "install pkg-config"),
+    ({"pkg-config": "", "swift": None}, "install Swift"),
+    ({"apt-get": "", "id": "echo 1000", "sudo": None}, "as root"),
+    ({"dnf": "", "id": "echo 1000", "sudo": None}, "as root"),
+])
+def test_a_missing_program_gets_one_line_of_advice(tmp_path, programs, advice):
+    done = run(ROOT / "Tests/install", env=system_with(tmp_path / "bin", **programs))
+    assert done.returncode == 1 and advice in done.stderr and done.stderr.count("\n") == 1, done.stderr
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("apt", [{}, {"apt-get": "", "apt-cache": "echo Depends: python3.9-minimal"}], ids=["no apt", "old apt"])
+def test_a_python_in_path_replaces_one_that_is_too_old(tmp_path, checkout, apt):
+    shutil.copy(ROOT / "Tests/install", checkout / "Tests")
+    path = system_with(tmp_path / "bin", **apt, **{"python3": "exit 1", "python3.12": ""})["PATH"]
+    hide = 'for each in /usr/bin/python3 /usr/bin/python3.1?; do mount --bind /bin/false $each; done; PATH=$1 exec "$2" --python'
+    done = run("unshare", "--mount", "sh", "-c", hide, "-", path, checkout / "Tests/install")
+    assert (done.returncode, done.stdout) == (0, f"{path}/python3.12\n"), done.stderr
 
 
 def test_without_apt_a_missing_client_is_named(tmp_path):
@@ -92,7 +123,7 @@ def test_an_unsupported_version_is_named_as_in_the_guide(tmp_path, library, head
     (tmp_path / header).write_text(f"#include_next <{header}>\n#undef {macro}\n#define {macro} {value}\n")
     done = run(ROOT / "Tests/install", "--check", env={**os.environ, "CPATH": str(tmp_path)})
     versions, = (row[1] for row in library_table() if row[0] == library)
-    assert (done.returncode, done.stderr.splitlines()[1:]) == (1, [f"Martlet needs {library} {versions}"])
+    assert (done.returncode, done.stderr) == (1, f"Tests/install: Martlet needs {library} {versions}; see Sources/Guides/install.md\n")
 
 
 def test_the_compiler_names_the_package_of_a_missing_header():
