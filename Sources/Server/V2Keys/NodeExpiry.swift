@@ -15,12 +15,17 @@ final class ExpirationSchedule: Sendable {
 
   private static let pruneCountMin = 1024
   private let state = Mutex(State())
+  /// Yields after a lease was added. It has one reader.
+  let wakeUps = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+
+  var isEmpty: Bool { state.withLock { $0.times.isEmpty } }
 
   func add(_ lease: Int64, at time: Int64) {
     state.withLock { state in
       state.times[lease] = time
       state.next = min(state.next, time)
     }
+    wakeUps.continuation.yield()
   }
 
   /// The leases that are due at `now`, the earliest first. A lease stays in the schedule for as long as it `exists`, so a
@@ -48,8 +53,8 @@ final class ExpirationSchedule: Sendable {
 /// leader therefore reads the expiration times from the store. Leases granted later expire on time by themselves, or are
 /// scheduled by the member that granted them (`StoreCalls.settle`).
 struct NodeExpiry {
-  /// How often `step` should be called.
-  static let interval = Duration.milliseconds(100)
+  /// How often the wall clock is read while a lease is scheduled.
+  private static let interval = Duration.milliseconds(100)
   /// The number of keys per read, and of concurrent revocations.
   private static let batchSize = 128
 
@@ -61,7 +66,30 @@ struct NodeExpiry {
     self.calls = calls
   }
 
-  mutating func step() async {
+  /// Runs until the task is cancelled. It sleeps while nothing is scheduled.
+  mutating func run(afterStep: () -> Void) async {
+    let wakeUps = calls.expirations.wakeUps
+    let leaderChanges: AsyncStream<Void> = calls.host.leaderChanges
+    let forwarder = Task {
+      for await _ in leaderChanges { wakeUps.continuation.yield() }
+    }
+    defer { forwarder.cancel() }
+    for await _ in wakeUps.stream {
+      repeat {
+        await step()
+        afterStep()
+        try? await Task.sleep(for: Self.interval)
+      } while hasWork && !Task.isCancelled
+    }
+  }
+
+  private var hasWork: Bool {
+    guard calls.expirations.isEmpty else { return true }
+    guard let inherited else { return calls.host.leaderID == calls.host.memberID }
+    return !inherited.schedule.isEmpty
+  }
+
+  private mutating func step() async {
     let host = calls.host
     let term = host.raftPosition.term
     if host.leaderID != host.memberID {

@@ -43,11 +43,7 @@ package final class V2API: Sendable {
       isReady.store(true, ordering: .releasing)
     }
     var expiry = NodeExpiry(keys.calls)
-    while !Task.isCancelled {
-      await expiry.step()
-      timeout.cancel()
-      try? await Task.sleep(for: NodeExpiry.interval)
-    }
+    await expiry.run { timeout.cancel() }
   }
 
   private func waitUntilReady() async -> Bool {

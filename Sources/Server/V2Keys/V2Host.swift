@@ -6,6 +6,8 @@ package protocol V2Host: Sendable {
   var memberID: UInt64 { get }
   /// 0 when none is known.
   var leaderID: UInt64 { get }
+  /// Yields at once, and after a leader was elected or lost.
+  var leaderChanges: AsyncStream<Void> { get }
   /// Whether the member is stopping, so that pending watches must be ended.
   var isStopping: Bool { get }
   /// Whether the member is damaged or being repaired, and serves no data.

@@ -29,6 +29,7 @@ struct V2MemberHost: V2Host {
   var clusterID: UInt64 { member.local.clusterID.rawValue }
   var memberID: UInt64 { member.memberID.rawValue }
   var leaderID: UInt64 { member.status.current.leader.rawValue }
+  var leaderChanges: AsyncStream<Void> { member.status.leaderChanges }
 
   var isStopping: Bool { member.local.isStopping }
 

@@ -32,6 +32,8 @@ package final class LocalMember: Sendable {
   package let proposalTimeoutNanoseconds: UInt64
   /// Judges the comparisons of the members' data that this member makes.
   let arbiter = Mutex(HashArbiter())
+  /// Notified when the arbiter wants the stores to be compared.
+  let storePollSignal = ChangeSignal()
   private let started = Atomic<Bool>(false)
   private let stopping = Atomic<Bool>(false)
   private let reportsOnly = Atomic<Bool>(false)

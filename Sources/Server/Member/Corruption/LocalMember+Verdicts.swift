@@ -37,7 +37,9 @@ extension LocalMember {
     return arbiter.withLock { arbiter in
       let isLeader = status.current.role == .leader
       let cluster = HashArbiter.Cluster(status.replicatedTables, isLeader: isLeader)
-      let actions = decide(&arbiter, cluster, MonotonicTime.now.nanoseconds)
+      let now: UInt64 = MonotonicTime.now.nanoseconds
+      let actions = decide(&arbiter, cluster, now)
+      if arbiter.isStorePollDue(now: now) { storePollSignal.notify() }
       // Logged first, because an alarm about this member ends its run.
       for action in actions { log(action) }
       if let block = ProposalBatch.block(for: actions, epoch: identity.epoch) {

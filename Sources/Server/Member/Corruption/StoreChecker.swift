@@ -44,9 +44,11 @@ package struct StoreChecker: Sendable {
 
   /// Compares while a mismatch of stores is unresolved, or a copy waits for its vote. Neither needs a flag.
   package func followUp() async {
-    while await Task.pause(for: Self.followUpInterval) {
+    for await _ in member.storePollSignal.changes {
       let now = MonotonicTime.now.nanoseconds
-      if member.arbiter.withLock({ $0.isStorePollDue(now: now) }) { _ = await compare() }
+      guard member.arbiter.withLock({ $0.isStorePollDue(now: now) }) else { continue }
+      _ = await compare()
+      guard await Task.pause(for: Self.followUpInterval) else { return }
     }
   }
 

@@ -15,7 +15,8 @@ package final class PublishedStatus: Sendable {
 
   private let status = Mutex<(current: ReplicaStatus, waiters: [Waiter])>((ReplicaStatus(), []))
   private let tables: Mutex<ReplicatedTables>
-  private let tableObservers = Mutex<[AsyncStream<Void>.Continuation]>([])
+  private let tableSignal = ChangeSignal()
+  private let leaderSignal = ChangeSignal()
   /// Users and roles.
   package let auth: PublishedAuth
   package let integrity: IntegrityStatus
@@ -87,12 +88,10 @@ package final class PublishedStatus: Sendable {
   var replicatedTables: ReplicatedTables { tables.withLock { $0 } }
 
   /// Yields at once, and after the replicated tables have changed. Changes that its one reader has missed are merged.
-  package var tableChanges: AsyncStream<Void> {
-    let (stream, observer) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
-    tableObservers.withLock { $0.append(observer) }
-    observer.yield()
-    return stream
-  }
+  package var tableChanges: AsyncStream<Void> { tableSignal.changes }
+
+  /// Likewise after a leader was elected or lost.
+  package var leaderChanges: AsyncStream<Void> { leaderSignal.changes }
 
   package var credentials: Martletpb.CredentialTable { tables.withLock { $0.credentials } }
 
@@ -141,6 +140,7 @@ package final class PublishedStatus: Sendable {
     leader.store(new.leader != .none, ordering: .releasing)
     corrupt.store(new.isCorrupt, ordering: .releasing)
     localReads.store(new.readsAreLocal, ordering: .releasing)
+    if isNewLeader || isLeaderLost { leaderSignal.notify() }
     if hasWaiters { askWaiters() }
   }
 
@@ -169,8 +169,6 @@ package final class PublishedStatus: Sendable {
     // In this order, because a login reads `awaitsBaseline` first and the users afterwards.
     auth.publish(new.auth)
     tables.withLock { $0 = new }
-    tableObservers.withLock { observers in
-      observers.removeAll { if case .terminated = $0.yield() { true } else { false } }
-    }
+    tableSignal.notify()
   }
 }
