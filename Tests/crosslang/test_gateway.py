@@ -2,6 +2,7 @@
 are in http_requests.py.)"""
 
 import contextlib
+import fcntl
 import http.client
 import json
 import socket
@@ -223,6 +224,8 @@ class OpenRequest:
         self.process = subprocess.Popen(
             ["curl", "-sSN", "-X", "POST", "-T", ".", *flags, f"{url_of(member)}{path}"],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        # curl 8.14 pauses for up to a second whenever it has emptied the pipe.
+        fcntl.fcntl(self.process.stdin, fcntl.F_SETPIPE_SZ, 1 << 20)
 
     def say(self, text):
         self.process.stdin.write(text if isinstance(text, bytes) else text.encode())
