@@ -2,9 +2,7 @@
 revision with callgrind, and fails if a count differs from that in instructions.json by more than 3 %."""
 
 import argparse
-import json
 import pathlib
-import platform
 import random
 import re
 import shutil
@@ -20,6 +18,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "crosslang"
 
 import harness
 from conditions import page_cache
+from records import compare_with_record
 from soak import make_stubs
 
 COUNTS = pathlib.Path(__file__).with_suffix(".json")
@@ -210,22 +209,8 @@ def main() -> None:
     options = parser.parse_args()
     if not shutil.which("valgrind"):
         sys.exit("valgrind is not installed; run apt-get install valgrind")
-    recorded, machine = json.loads(COUNTS.read_text()), platform.machine()
-    if machine not in recorded and not options.update:
-        sys.exit(f"{COUNTS.name} has no counts for {machine}; record them with --update")
     with tempfile.TemporaryDirectory(prefix="martlet-instructions-") as tempfile.tempdir:
-        counts = measure(options.profiles)
-    moved = []
-    for name, count in counts.items():
-        before = recorded.get(machine, {}).get(name, count)
-        print(f"{name:18} {count:8,} instructions, recorded {before:8,}: {count / before - 1:+.1%}")
-        if abs(count / before - 1) > TOLERANCE:
-            moved.append(name)
-    if options.update:
-        COUNTS.write_text(json.dumps({**recorded, machine: counts}, indent=2) + "\n")
-    elif moved:
-        sys.exit(f"changed by more than {TOLERANCE:.0%}: {', '.join(moved)}. If that is intended, "
-                 "run with --update, and give the reason in the commit message")
+        compare_with_record(COUNTS, lambda: measure(options.profiles), TOLERANCE, options.update)
 
 
 if __name__ == "__main__":

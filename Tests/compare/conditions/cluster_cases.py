@@ -1,6 +1,7 @@
 """The cases with three members."""
 
 import signal
+import time
 
 from conditions.case import REQUEST_ROWS, Case, Setup, rate_rows
 from conditions.deployment import Deployment, Figures
@@ -38,20 +39,29 @@ def kubernetes(servers: Deployment) -> Figures:
     return servers.drive("kubernetes", clients=128)
 
 
-def steady_updates(servers: Deployment, watches: int = 1) -> Figures:
+def steady_updates(servers: Deployment, watches: int = 1, rate: int = 300) -> Figures:
     # Ten seconds include one of Martlet's periodic flushes.
     seconds = 10 if servers.size.is_smoke else 10 / min(1, servers.size.time)
-    return servers.drive("kubernetes", seconds=seconds, clients=16, rate=300, updates_only=True, watches=watches)
+    return servers.drive("kubernetes", seconds=seconds, clients=16, rate=rate, updates_only=True, watches=watches)
 
 
-def everyday(name: str, text: bool) -> Case:
+def everyday(name: str, text: bool, rate: int = 300) -> Case:
     def prepare(servers: Deployment) -> None:
         servers.data_set = {"keys": servers.size.count(10_000, least=256), "value_bytes": 2000,
                             "spread_bytes": 8000, "text": text}
         servers.drive("fill", clients=8)
 
-    return Case(name, f"300 updates/s of 2 to 10 kB of {'text' if text else 'random bytes'}, watched at every member",
-                Setup(prepare, 4), lambda servers: steady_updates(servers, watches=3), REQUEST_ROWS, seconds=12)
+    return Case(name, f"{rate} updates/s of 2 to 10 kB of {'text' if text else 'random bytes'}, watched at every member",
+                Setup(prepare, 4), lambda servers: steady_updates(servers, watches=3, rate=rate), REQUEST_ROWS, seconds=12)
+
+
+def idle(servers: Deployment) -> Figures:
+    # Not in the cluster's first moments, which are busy with its own setup.
+    time.sleep(2 * servers.size.time)
+    start, before = time.monotonic(), servers.cpu_seconds()
+    time.sleep(10 * servers.size.time)
+    return {"server_cpu_us": (servers.cpu_seconds() - before) / (time.monotonic() - start) * 1e6,
+            "memory_mb": max(member.anonymous_bytes() for member in servers.members) / 1e6}
 
 
 def large_puts(name: str, value_bytes: int) -> Case:
@@ -133,6 +143,9 @@ CASES = [
          seconds=6),
     everyday("everyday", text=True),
     everyday("everyday-random", text=False),
+    everyday("everyday-20", text=True, rate=20),
+    Case("idle", "an empty cluster without clients", Setup(None, 0, is_restored=True), idle,
+         {"server_cpu_us": "servers' CPU per second, µs"}, seconds=13),
     large_puts("100 kB", 100_000),
     large_puts("1 MB", 1_000_000),
     beside_large_puts("small-puts", "at 250 per second", total=1000, rate=250),

@@ -163,6 +163,11 @@ def large_gets(name: str, value_bytes: int) -> Case:
                 Setup(prepare, 3, members=1), lambda servers: servers.drive("get", clients=16), REQUEST_ROWS)
 
 
+def prepare_5_mb(servers: Deployment) -> None:
+    servers.data_set = {"keys": servers.size.count(500, least=10), "value_bytes": 10_000}
+    servers.drive("fill", clients=8)
+
+
 def prepare_logins(servers: Deployment) -> None:
     servers.drive("fill")
     servers.drive("enable-auth")
@@ -198,6 +203,11 @@ CASES = [
           "store_mb": "size of the store, MB"} | DISK_ROWS),
     large_gets("100 kB", 100_000),
     large_gets("1 MB", 1_000_000),
+    Case("event-delays", "events and progress notifications, while ten clients on one connection read 5 MB each in a loop",
+         Setup(prepare_5_mb, 1, members=1), lambda servers: servers.drive("event-delays", clients=10, connections=2),
+         {f"{connection}_{kind}_{figure}_ms": f"{kind} on the {connection} connection, {figure}, ms"
+          for connection in ("same", "other") for kind in ("event", "progress") for figure in ("p99", "max")}
+         | rate_rows("read"), seconds=13),
     Case("watch-catch-up", "a watch with prev_kv that is 20,000 updates behind",
          Setup(prepare_history, 6, members=1), catch_up, rate_rows("event"), seconds=3),
     Case("logins", "logins with a password, 16 clients", Setup(prepare_logins, 2, members=1),

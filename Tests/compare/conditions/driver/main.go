@@ -64,6 +64,7 @@ var workloads = map[string]func(*cluster, *dataSet){
 	"churn":         churn,
 	"overwrite":     overwrite,
 	"small-puts":    smallPuts,
+	"event-delays":  eventDelays,
 	"snapshot":      snapshot,
 	"expire":        expire,
 	"enable-auth":   enableAuth,
