@@ -143,25 +143,6 @@ struct ConvenienceTests {
     }
   }
 
-  /// In SwiftNIO's strict mode, a task for a stopped event loop is a crash.
-  @Test func aStreamMayOutliveTheProgramsEventLoops() async {
-    await #expect(processExitsWith: .success) {
-      setenv("SWIFTNIO_STRICT", "1", 1)
-      let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-      try await withMember { _, address in
-        try await withClient([address], \.eventLoopGroup, group) { client in
-          let lease = try await client.leases.grant(ttl: .seconds(600)).id
-          _ = try await client.elections.campaign("chair", value: "1", lease: lease)
-          var leaders = client.elections.leaders(of: "chair").compactMap { $0 }.makeAsyncIterator()
-          #expect(try await leaders.next()?.text == "1")
-          await client.close()
-          try await group.shutdownGracefully()
-          withExtendedLifetime(leaders) {}
-        }
-      }
-    }
-  }
-
   @Test func connectionsLiveOnTheGroupThatIsGiven() async throws {
     let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     try await withMember { _, address in
@@ -182,5 +163,27 @@ struct ConvenienceTests {
       await other.close()
     }
     try await group.shutdownGracefully()
+  }
+}
+
+@Suite(.tags(.threads))
+struct StoppedEventLoopTests {
+  /// In SwiftNIO's strict mode, a task for a stopped event loop is a crash.
+  @Test func aStreamMayOutliveTheProgramsEventLoops() async {
+    await #expect(processExitsWith: .success) {
+      setenv("SWIFTNIO_STRICT", "1", 1)
+      let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+      try await withMember { _, address in
+        try await withClient([address], \.eventLoopGroup, group) { client in
+          let lease = try await client.leases.grant(ttl: .seconds(600)).id
+          _ = try await client.elections.campaign("chair", value: "1", lease: lease)
+          var leaders = client.elections.leaders(of: "chair").compactMap { $0 }.makeAsyncIterator()
+          #expect(try await leaders.next()?.text == "1")
+          await client.close()
+          try await group.shutdownGracefully()
+          withExtendedLifetime(leaders) {}
+        }
+      }
+    }
   }
 }

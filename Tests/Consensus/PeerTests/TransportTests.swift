@@ -34,37 +34,6 @@ struct TransportTests {
     await b.stop()
   }
 
-  /// The replica stops after the transport. In SwiftNIO's strict mode, a task for a stopped loop is a crash.
-  @Test func aStoppedTransportCanStillBeCalled() async {
-    await #expect(processExitsWith: .success) {
-      setenv("SWIFTNIO_STRICT", "1", 1)
-      let folder = try SocketFolder()
-      let peer = try await TestPeer.start(1, in: folder)
-      await peer.stop()
-      peer.transport.update(peers: [peer.address])
-      peer.transport.send([peer.message(to: peer.id, 1)])
-    }
-  }
-
-  @Test func aCallThatOutlivesItsTransportFails() async {
-    await #expect(processExitsWith: .success) {
-      setenv("SWIFTNIO_STRICT", "1", 1)
-      let folder = try SocketFolder()
-      let (a, b) = (
-        try await TestPeer.start(1, in: folder), try await TestPeer.start(2, in: folder)
-      )
-      a.transport.update(peers: [b.address])
-      let error = await #expect(throws: RPCError.self) {
-        try await a.transport.call(b.id, timeout: .seconds(60)) { peer, options throws(RPCError) in
-          await a.stop()
-          return try await peer.clusterState(.init(), options: options)
-        }
-      }
-      #expect(error?.status.message == "the client is closed")
-      await b.stop()
-    }
-  }
-
   @Test func largeEntriesArriveWhole() async throws {
     let folder = try SocketFolder()
     let (a, b) = (try await TestPeer.start(1, in: folder), try await TestPeer.start(2, in: folder))
@@ -405,5 +374,39 @@ struct LyingPeerTests {
     await client.shutdown()
     await peer.stop()
     await other.stop()
+  }
+}
+
+@Suite(.tags(.threads))
+struct StoppedTransportTests {
+  /// The replica stops after the transport. In SwiftNIO's strict mode, a task for a stopped loop is a crash.
+  @Test func aStoppedTransportCanStillBeCalled() async {
+    await #expect(processExitsWith: .success) {
+      setenv("SWIFTNIO_STRICT", "1", 1)
+      let folder = try SocketFolder()
+      let peer = try await TestPeer.start(1, in: folder)
+      await peer.stop()
+      peer.transport.update(peers: [peer.address])
+      peer.transport.send([peer.message(to: peer.id, 1)])
+    }
+  }
+
+  @Test func aCallThatOutlivesItsTransportFails() async {
+    await #expect(processExitsWith: .success) {
+      setenv("SWIFTNIO_STRICT", "1", 1)
+      let folder = try SocketFolder()
+      let (a, b) = (
+        try await TestPeer.start(1, in: folder), try await TestPeer.start(2, in: folder)
+      )
+      a.transport.update(peers: [b.address])
+      let error = await #expect(throws: RPCError.self) {
+        try await a.transport.call(b.id, timeout: .seconds(60)) { peer, options throws(RPCError) in
+          await a.stop()
+          return try await peer.clusterState(.init(), options: options)
+        }
+      }
+      #expect(error?.status.message == "the client is closed")
+      await b.stop()
+    }
   }
 }

@@ -3,7 +3,7 @@ import MartletTerminal
 import MartletTestSupport
 import Testing
 
-@Suite(.realTime, .tags(.timers))
+@Suite(.tags(.threads))
 struct TerminationSignalTests {
   @Test func aSignalThatArrivesAtOnceIsHandled() async {
     await #expect(processExitsWith: .exitCode(7)) {

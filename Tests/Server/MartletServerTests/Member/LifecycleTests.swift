@@ -47,22 +47,6 @@ struct MemberLifecycleTests {
     withExtendedLifetime(folder) {}
   }
 
-  /// In a process of its own, which has no other members.
-  @Test("restarts in one process leak no event loops or descriptors")
-  func restartsLeakNothing() async {
-    await #expect(processExitsWith: .success) {
-      func descriptorCount() throws -> Int {
-        try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").count
-      }
-      try await withMember { _ = try await $0.kv.put(.init("a", "1")) }
-      let before = try descriptorCount()
-      for _ in 0..<3 { try await withMember { _ = try await $0.kv.put(.init("a", "1")) } }
-      _ = try await eventually(within: 60, "the descriptors to close") {
-        try descriptorCount() <= before ? true : nil
-      }
-    }
-  }
-
   @Test("a stopped member is freed, also if a login was waiting for a quorum", .tags(.cluster))
   func stoppedMemberIsFreed() async throws {
     let cluster = try TestCluster(2)
@@ -226,6 +210,25 @@ struct MemberLifecycleTests {
         }
       }
       Issue.record("no compaction came")
+    }
+  }
+}
+
+@Suite(.tags(.threads))
+struct MemberLeakTests {
+  /// In a process of its own, which has no other members.
+  @Test("restarts in one process leak no event loops or descriptors")
+  func restartsLeakNothing() async {
+    await #expect(processExitsWith: .success) {
+      func descriptorCount() throws -> Int {
+        try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").count
+      }
+      try await withMember { _ = try await $0.kv.put(.init("a", "1")) }
+      let before = try descriptorCount()
+      for _ in 0..<3 { try await withMember { _ = try await $0.kv.put(.init("a", "1")) } }
+      _ = try await eventually(within: 60, "the descriptors to close") {
+        try descriptorCount() <= before ? true : nil
+      }
     }
   }
 }

@@ -19,7 +19,7 @@ import Testing
 @Suite(.realTime, .tags(.timers))
 struct SnapshotImporterTests {
   /// A store with some content that is sent from one folder to another.
-  private final class Transfer: @unchecked Sendable {
+  fileprivate final class Transfer: @unchecked Sendable {
     let path: String
     let source: LMDBStorage
     let target: LMDBStorage
@@ -154,7 +154,7 @@ struct SnapshotImporterTests {
   }
 
   /// The names of the files in a folder, without the store's own.
-  private static func names(in path: String) -> Set<String> {
+  fileprivate static func names(in path: String) -> Set<String> {
     var names: Set<String> = []
     guard let listing = opendir(path) else { return names }
     defer { closedir(listing) }
@@ -323,36 +323,6 @@ struct SnapshotImporterTests {
     #expect(transfer.targetNames.isEmpty)
   }
 
-  // Exit tests cannot capture values in earlier versions.
-  #if compiler(>=6.3)
-  @Test(
-    "killed while a snapshot comes or before it is installed, a member starts with what it had",
-    arguments: ["midway", "complete"]
-  )
-  func killed(moment: String) async throws {
-    let folder = try TemporaryFolder()
-    let path = folder.path
-    await #expect(processExitsWith: .signal(SIGKILL)) {
-      [path = path as String, moment = moment as String] in
-      let transfer = try Transfer(in: path)
-      try transfer.target.commit(RevisionBatch(metadata: [("kept", [1])]))
-      let intake = try transfer.intake { _ in kill(getpid(), SIGKILL) }
-      guard let receiver = intake.makeReceiver(transfer.message, bytesMax: 1 << 20) else { return }
-      for part in transfer.parts.dropLast() { try await receiver.receive(part) }
-      if moment == "midway" { kill(getpid(), SIGKILL) }
-      for part in transfer.parts.suffix(1) { try await receiver.receive(part) }
-      try await receiver.finish(sha256: transfer.sha256)
-    }
-    #expect(!Self.names(in: "\(path)/target").isEmpty)
-    SnapshotFiles.removeLeftovers(in: "\(path)/target")
-    #expect(Self.names(in: "\(path)/target").isEmpty)
-    let target = try LMDBStorage(path: "\(path)/target/db")
-    #expect(try target.metadata("kept") == [1])
-    #expect(try target.metadata(StoredMetadata.appliedKey) == nil)
-    target.close()
-  }
-  #endif
-
   @Test("what an earlier life left is removed, and nothing else")
   func leftovers() throws {
     let folder = try TemporaryFolder()
@@ -399,4 +369,37 @@ private enum WireForm {
     return [UInt8(key.count)] + withUnsafeBytes(of: UInt32(value.count).littleEndian) { Array($0) }
       + key + value
   }
+}
+
+@Suite(.tags(.threads))
+struct KilledImportTests {
+  // Exit tests cannot capture values in earlier versions.
+  #if compiler(>=6.3)
+  @Test(
+    "killed while a snapshot comes or before it is installed, a member starts with what it had",
+    arguments: ["midway", "complete"]
+  )
+  func killed(moment: String) async throws {
+    let folder = try TemporaryFolder()
+    let path = folder.path
+    await #expect(processExitsWith: .signal(SIGKILL)) {
+      [path = path as String, moment = moment as String] in
+      let transfer = try SnapshotImporterTests.Transfer(in: path)
+      try transfer.target.commit(RevisionBatch(metadata: [("kept", [1])]))
+      let intake = try transfer.intake { _ in kill(getpid(), SIGKILL) }
+      guard let receiver = intake.makeReceiver(transfer.message, bytesMax: 1 << 20) else { return }
+      for part in transfer.parts.dropLast() { try await receiver.receive(part) }
+      if moment == "midway" { kill(getpid(), SIGKILL) }
+      for part in transfer.parts.suffix(1) { try await receiver.receive(part) }
+      try await receiver.finish(sha256: transfer.sha256)
+    }
+    #expect(!SnapshotImporterTests.names(in: "\(path)/target").isEmpty)
+    SnapshotFiles.removeLeftovers(in: "\(path)/target")
+    #expect(SnapshotImporterTests.names(in: "\(path)/target").isEmpty)
+    let target = try LMDBStorage(path: "\(path)/target/db")
+    #expect(try target.metadata("kept") == [1])
+    #expect(try target.metadata(StoredMetadata.appliedKey) == nil)
+    target.close()
+  }
+  #endif
 }
