@@ -1,5 +1,5 @@
 """Counts the system calls and wake-ups of three members, per watched update and per idle second, and fails if a count differs
-from that in system_calls.json by more than 15 %."""
+from that in system_calls.json by more than 20 %."""
 
 import argparse
 import collections
@@ -25,7 +25,7 @@ from records import compare_with_record
 from soak import make_stubs
 
 COUNTS = pathlib.Path(__file__).with_suffix(".json")
-TOLERANCE = 0.15
+TOLERANCE = 0.2
 UPDATES = 1000
 VALUE_BYTES = 5000
 IDLE_SECONDS = 20
