@@ -1,6 +1,8 @@
 """Starts members of Martlet and of etcd on loopback, and runs etcdctl against them."""
 
 import contextlib
+import fcntl
+import functools
 import http.client
 import importlib
 import json
@@ -55,10 +57,9 @@ def free_port() -> int:
 
     It is below the system's ephemeral ports. A socket that is bound to port 0 can therefore neither take
     it before the server starts, nor receive the clients that still dial it after the server has stopped."""
-    workers = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
-    worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
     ephemeral = int(pathlib.Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
-    candidates = range(10_000 + worker, max(ephemeral, 20_000), workers)
+    candidates = range(10_000, max(ephemeral, 20_000))
+    locks = _port_locks()
     for _ in candidates:
         # Not the module's generator, which tests seed.
         port = random.SystemRandom().choice(candidates)
@@ -66,6 +67,7 @@ def free_port() -> int:
             continue
         with contextlib.suppress(OSError), socket.socket() as probe:
             probe.bind(("127.0.0.1", port))
+            fcntl.lockf(locks, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
             _given_ports.add(port)
             return port
     raise RuntimeError("no free port is left")
@@ -73,6 +75,13 @@ def free_port() -> int:
 
 GATEWAY_DEFAULT_PORT = 23790
 _given_ports: set[int] = set()
+
+
+@functools.cache
+def _port_locks() -> int:
+    """A file in which each process locks the bytes at its ports' offsets, until it exits."""
+    path = f"{tempfile.gettempdir()}/martlet-test-ports-{os.getuid()}"
+    return os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW, 0o600)
 
 
 @contextlib.contextmanager
