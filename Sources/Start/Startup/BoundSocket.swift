@@ -6,7 +6,7 @@ import NIOCore
 /// A socket that is bound without listening. With `SO_REUSEADDR`, a member can bind its port too, while the system gives it
 /// to no socket that asks for a free port.
 package final class BoundSocket {
-  private let descriptor: Int32
+  package let descriptor: Int32
   /// The error number of `bind`, or 0.
   package let failure: Int32
 
@@ -55,18 +55,26 @@ package final class BoundSocket {
     failure = address.withSockAddr { bind(descriptor, $0, socklen_t($1)) == 0 ? 0 : errno }
   }
 
-  deinit { close(descriptor) }
+  deinit {
+    // A child process that the application is starting has a copy of the descriptor, so closing it may not end the reservation.
+    setReusesAddress(true)
+    close(descriptor)
+  }
 
   /// Listens for a moment, because the kernel finds some conflicts only then. Afterwards the socket refuses connections, and no
   /// other can listen on its port. Returns 0, or the error's number.
-  func reserve() -> Int32 {
+  package func reserve() -> Int32 {
     guard failure == 0 else { return failure }
     guard listen(descriptor, 0) == 0, shutdown(descriptor, Int32(SHUT_RD)) == 0 else {
       return errno
     }
-    var isOn: Int32 = 0
-    setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &isOn, socklen_t(MemoryLayout<Int32>.size))
+    setReusesAddress(false)
     return 0
+  }
+
+  private func setReusesAddress(_ reusesAddress: Bool) {
+    var value: Int32 = reusesAddress ? 1 : 0
+    setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &value, socklen_t(MemoryLayout<Int32>.size))
   }
 
   package var port: Int {
