@@ -36,7 +36,7 @@ NOT_APPLICABLE = {
     "grpc-proxy": ["membersAndMaintenance"],
     # etcd's also lacks Martlet's services, and ignores progress requests.
     "etcd-proxy": ["membersAndMaintenance", "setListAndUnset", "aWatchOfTheFutureWithholdsNoProgress", "progressIsToldToWhoAsks",
-                   "progressKeepsNoHistoryBack", "aRequestForProgressOutlivesItsConnection"],
+                   "progressKeepsNoHistoryBack", "aRequestForProgressOutlivesItsConnection", "frequentRequestsForProgressGetAResponse"],
 }
 
 
