@@ -94,8 +94,9 @@ def test_over_the_quota(api, kind):
             own = maintenance.Status(pb.StatusRequest()).header.member_id
             count, error = fill(kv, pb)
             # etcd notices its size only when it commits, which a busy machine delays.
-            most = 40 if kind == "martlet" else 199
-            assert error is not None and 10 <= count <= most, count
+            # Its file also has free pages, whose number depends on when it has committed.
+            least, most = (10, 40) if kind == "martlet" else (1, 199)
+            assert error is not None and least <= count <= most, count
             assert (error.code().name, error.details()) == FULL
             check_full(pb, kv, maintenance, member, own)
         member.kill()
