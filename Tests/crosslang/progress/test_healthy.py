@@ -6,7 +6,7 @@ import time
 
 import pytest
 from cluster_load import Load, check_linearizable, eventually
-from harness import Cluster, etcdctl
+from harness import STEADY, Cluster, Member, etcdctl
 from progress.failures import Site
 from support import fixtures
 from support.releases import run_release
@@ -77,6 +77,39 @@ def test_the_frozen_file_system_of_a_member(is_idle):
             finally:
                 disk.thaw()
             operator.wait_until_healthy()
+
+
+@pytest.mark.root
+@pytest.mark.may_skip("no disk of its own")
+def test_the_frozen_file_system_of_the_store_alone(tmp_path):
+    """Writes still succeed, because they wait only for the log."""
+    cluster = Cluster("martlet")
+    with contextlib.closing(Disk("ext4")) as disk:
+        cluster.members[2].flags += [f"--data-dir={disk.path}/data", f"--wal-dir={tmp_path}/log"]
+        with cluster:
+            operator = Operator(cluster)
+            operator.wait_until_healthy()
+            disk.freeze()
+            try:
+                assert operator.status()["health"] != "healthy"
+                operator.wait_for_problem("m3 cannot write")
+            finally:
+                disk.thaw()
+            operator.wait_until_healthy()
+
+
+def test_the_hung_write_of_a_single_member(sync_program):
+    """Its reads still succeed, and its log counts as hung only after an election timeout."""
+    member = Member("martlet", [STEADY])
+    disk = FaultyDisk(member, sync_program)
+    with member:
+        operator = Operator(member)
+        operator.wait_until_healthy()
+        with disk.being("hung"):
+            operator.run("martletctl put key value --command-timeout 300ms")
+            assert operator.status()["health"] != "healthy"
+            operator.wait_for_problem("cannot write")
+        operator.wait_until_healthy()
 
 
 @pytest.mark.root

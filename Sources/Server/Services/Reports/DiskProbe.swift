@@ -25,6 +25,13 @@ package final class DiskProbe: Sendable {
     path = directory
   }
 
+  /// False if that is unknown.
+  func sharesFileSystem(with other: DiskProbe) -> Bool {
+    var own = stat()
+    var others = stat()
+    return stat(path, &own) == 0 && stat(other.path, &others) == 0 && own.st_dev == others.st_dev
+  }
+
   /// `slowestSync` is that of the disk's recent writes. A disk that is known to be slow gets more time before it counts as hung.
   func failure(slowestSync: Duration) -> String? {
     state.withLock { state in

@@ -36,7 +36,9 @@ package final class MemberReporter: Sendable {
   private let directory: DataDirectory
   private let progress: ProgressReporter
   /// Nil if the member never syncs.
-  private let diskProbe: DiskProbe?
+  private let logProbe: DiskProbe?
+  /// Nil also if the store is on the log's file system.
+  private let storeProbe: DiskProbe?
   private let work = BlockingWork()
 
   /// Well below `ClusterReporter.timeout`, so that a member with a hung disk does not appear to be down.
@@ -80,7 +82,10 @@ package final class MemberReporter: Sendable {
     settings.unservedClientURLs = configuration.unservedClientURLs
     self.settings = settings
     self.directory = directory
-    diskProbe = source.unsafeNoFsync ? nil : DiskProbe(directory: directory.logPath)
+    let log = DiskProbe(directory: directory.logPath)
+    let store = DiskProbe(directory: directory.databasePath)
+    logProbe = source.unsafeNoFsync ? nil : log
+    storeProbe = source.unsafeNoFsync || store.sharesFileSystem(with: log) ? nil : store
     progress = ProgressReporter(shared.local, shared.metrics.recent)
   }
 
@@ -134,15 +139,14 @@ package final class MemberReporter: Sendable {
     let handshakeFailures = Task { await self.handshakeFailures() }
     let check = Task { await checkEncryption() }
     let missing = Task { await missingFile() }
-    let probed = Task { await probeIdleDisk() }
+    let probed = Task { await unconfirmedDisks() }
     report.progress = await progress.report(within: Self.queryTimeout)
-    var probeFailure: String?
-    if await probed.value == false {
-      let slowestSync: Duration = .nanoseconds(shared.metrics.recent.syncs.maxNanoseconds)
-      probeFailure = diskProbe?.failure(slowestSync: slowestSync)
-      // An observer asks again until a member has read.
-      if probeFailure == nil { report.progress?.hasRead = false }
-    }
+    let unconfirmed: [DiskProbe] = await probed.value
+    let slowestSync: Duration = .nanoseconds(shared.metrics.recent.syncs.maxNanoseconds)
+    let probeFailure: String? = unconfirmed.compactMap { $0.failure(slowestSync: slowestSync) }
+      .first
+    // An observer asks again until a member has read.
+    if !unconfirmed.isEmpty, probeFailure == nil { report.progress?.hasRead = false }
     let logState: ReplicaStatus.LogState = isDiskFull ? .full : shared.status.current.logState
     report.diskFailure = logState.failure ?? probeFailure ?? ""
     if let path = await missing.value {
@@ -162,11 +166,18 @@ package final class MemberReporter: Sendable {
     return report
   }
 
-  /// Whether a sync has succeeded in time. Nil while entries are in flight, because the read waits for their sync.
-  private func probeIdleDisk() async -> Bool? {
+  /// The probes whose sync has not succeeded in time.
+  private func unconfirmedDisks() async -> [DiskProbe] {
     let current: ReplicaStatus = shared.status.current
-    guard current.lastIndex == current.applied else { return nil }
-    return await diskProbe?.run(within: Self.queryTimeout)
+    // Entries in flight test the log's disk themselves. No write waits for the store's.
+    let isLogIdle: Bool = current.lastIndex == current.applied
+    let probes: [DiskProbe] = [isLogIdle ? logProbe : nil, storeProbe].compactMap { $0 }
+    let runs: [Task<Bool, Never>] = probes.map { probe in
+      Task { await probe.run(within: Self.queryTimeout) }
+    }
+    var unconfirmed: [DiskProbe] = []
+    for (probe, run) in zip(probes, runs) where await !run.value { unconfirmed.append(probe) }
+    return unconfirmed
   }
 
   private func missingFile() async -> String? {

@@ -44,10 +44,24 @@ final class ProgressReporter: Sendable {
   }
 
   private func read(dueAt deadline: MonotonicTime) async {
-    let hasSucceeded: Bool = await member.linearizableReadFailure() == nil
+    var hasSucceeded: Bool = await member.linearizableReadFailure() == nil
+    if hasSucceeded { hasSucceeded = await waitForWritesOfOnlyVoter() }
     let end: MonotonicTime = .now
     let expiry: MonotonicTime = end < deadline ? end : end.advanced(by: Self.readAgeMax)
     readExpiry.withLock { $0 = hasSucceeded ? expiry : nil }
+  }
+
+  /// Its read waits for no write in flight, and so would not notice a hung disk. Returns false after a timeout.
+  private func waitForWritesOfOnlyVoter() async -> Bool {
+    let begin: ReplicaStatus = member.status.current
+    guard begin.readsAreLocal else { return true }
+    // The report names a log that is known to fail.
+    let hasEnded: @Sendable () -> Bool = { [member] in
+      let current: ReplicaStatus = member.status.current
+      return current.applied >= begin.lastIndex || current.logState != .working
+    }
+    await member.wait(nanoseconds: member.proposalTimeoutNanoseconds, until: hasEnded)
+    return hasEnded()
   }
 }
 
