@@ -109,8 +109,10 @@ package struct KeyChanges: Sendable {
           told = pair.modRevision
           try await body(.put(pair))
         }
-        if max(told, oldest) < last {
-          try await connection.forEachEvent(.key(key), max(told, oldest) + 1...last) { event in
+        // The read does not show a deletion at the oldest revision.
+        let next: Int64 = max(told + 1, oldest)
+        if next <= last {
+          try await connection.forEachEvent(.key(key), next...last) { event in
             told = event.revision
             try await body(Change(event))
           }
