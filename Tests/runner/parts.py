@@ -78,11 +78,9 @@ PARTS = {
         Step("compiler warnings", lambda _: find_warnings(ROOT), [build]),
         command("Python lint", "Tests/lint-python", tools),
         command("generated code", "codegen/generate --check", tools),
+        python_tests("system", tools, releases=[LAST], workers=8),
         command("documentation", "Tests/documentation", tools),
         command("models", "Tests/models/run", tools),
-        # The build of the release ends on one core, so only the few tests that need it wait for it.
-        python_tests("system", tools, workers=8, markers="not release"),
-        python_tests("system", tools, releases=[LAST], workers=1, markers="release"),
     ],
     "exhaustive": [
         python_tests("exhaustive", tools),

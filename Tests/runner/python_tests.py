@@ -53,14 +53,10 @@ def run_pytest(part: str, arguments: Sequence[str], log: pathlib.Path, variables
 
 
 def python_tests(part: str, *needs: Step, releases: Sequence[str] = (), workers: int = WORKERS,
-                 variables: Mapping[str, str] = {}, markers: str = "") -> Step:
-    """`markers` is an expression for pytest's `-m`, which selects among the tests of the part."""
+                 variables: Mapping[str, str] = {}) -> Step:
     # A test that hangs fails with its stack, and the others still run.
     seconds_max = 7200 if IS_LONG or "MARTLET_LONG" in variables else 600
     arguments = ["Tests/crosslang", "-v", f"--timeout={seconds_max}", f"-n{workers}", "--dist=loadfile"]
-    name = f"Python tests of {part}"
-    if markers:
-        arguments += ["-m", markers]
-        name += f" ({markers})"
-    return Step(name, lambda log: run_pytest(part, arguments, log, {**CHECKS, **variables, **release_variables(releases)}),
+    return Step(f"Python tests of {part}",
+                lambda log: run_pytest(part, arguments, log, {**CHECKS, **variables, **release_variables(releases)}),
                 [*needs, build_releases(releases, *needs)] if releases else needs)

@@ -33,8 +33,7 @@ def parts() -> dict[str, str]:
 
 
 def test_a_part_runs_every_python_test(parts):
-    running = {name for name, steps in PARTS.items()
-               if any(step.name.startswith(f"Python tests of {name}") for step in steps)}
+    running = {name for name, steps in PARTS.items() if any(step.name == f"Python tests of {name}" for step in steps)}
     assert set(parts.values()) | set(tiers.REPEATED) == running
 
 
