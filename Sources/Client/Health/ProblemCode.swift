@@ -161,7 +161,7 @@ package enum ProblemCode: String, CaseIterable, Sendable {
   /// - Remedy: Free space on that file system.
   case diskLow = "disk-low"
   /// A member's disk is full, returns errors or hangs.
-  /// - Risk: The member acknowledges no writes.
+  /// - Risk: The member stops acknowledging writes.
   /// - Remedy: Free space or repair the disk. Replace the member if the disk is lost.
   case diskFailing = "disk-failing"
   /// The files of a running member were deleted, moved or replaced.

@@ -234,6 +234,7 @@ extension ReplicaMachine {
   private func refreshStatus() {
     status.term = raft.term
     status.lastIndex = raft.lastIndex
+    status.durable = raft.durable
     status.leaderlessLastTerm = status.leader == .none ? raft.lastTerm : .zero
     status.committed = raft.commit
     status.applied = applied.index

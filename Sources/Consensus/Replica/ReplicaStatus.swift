@@ -43,6 +43,8 @@ package struct ReplicaStatus: Sendable, Equatable {
   package var role = Role.follower
   package var term = Term.zero
   package var lastIndex = LogIndex.zero
+  /// The last entry that is on this member's disk.
+  package var durable = LogIndex.zero
   /// The term of the last log entry while there is no leader; zero otherwise.
   package var leaderlessLastTerm = Term.zero
   package var committed = LogIndex.zero

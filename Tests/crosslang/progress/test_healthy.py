@@ -98,17 +98,30 @@ def test_the_frozen_file_system_of_the_store_alone(tmp_path):
             operator.wait_until_healthy()
 
 
-def test_the_hung_write_of_a_single_member(sync_program):
-    """Its reads still succeed, and its log counts as hung only after an election timeout."""
+@pytest.mark.parametrize(("size", "role"), [(1, "leader"), (2, "follower"), pytest.param(2, "leader", marks=pytest.mark.exhaustive)])
+def test_a_hung_write_that_the_quorum_needs(sync_program, size, role):
+    """Reads still succeed, because the write is not committed. The log counts as hung only after an election timeout."""
+    cluster = Cluster("martlet", size, flags=["--election-timeout=3000"])
+    disks = {member.name: FaultyDisk(member, sync_program) for member in cluster.members}
+    with cluster:
+        operator = Operator(cluster)
+        operator.wait_until_healthy()
+        leader = cluster.leader()
+        member = next(member for member in cluster.members if (member is leader) == (role == "leader"))
+        with disks[member.name].being("hung"):
+            operator.run("martletctl put key value --command-timeout 300ms")
+            assert operator.status()["health"] != "healthy"
+            operator.wait_for_problem(f"{member.name} cannot write")
+        operator.wait_until_healthy()
+
+
+def test_an_idle_disk_whose_syncs_outlast_a_report(sync_program):
     member = Member("martlet", [STEADY])
     disk = FaultyDisk(member, sync_program)
     with member:
         operator = Operator(member)
         operator.wait_until_healthy()
-        with disk.being("hung"):
-            operator.run("martletctl put key value --command-timeout 300ms")
-            assert operator.status()["health"] != "healthy"
-            operator.wait_for_problem("cannot write")
+        disk.set(sync_seconds=0.7)
         operator.wait_until_healthy()
 
 

@@ -18,7 +18,7 @@ package final class DiskProbe: Sendable {
   private static let patienceMax: Duration = .seconds(6)
 
   private let path: String
-  private let work = BlockingWork()
+  private let check = RepeatedCheck()
   private let state = Mutex(State())
 
   package init(directory: String) {
@@ -41,27 +41,26 @@ package final class DiskProbe: Sendable {
     }
   }
 
-  /// Returns whether the sync has succeeded in time. It continues after `timeout`.
+  /// Returns whether a sync has succeeded, as `RepeatedCheck` counts it. The sync continues after `timeout`.
   package func run(within timeout: Duration) async -> Bool {
-    let hasSucceeded: Bool? = try? await work.run(
-      name: "martlet-probe",
-      about: "the disk",
-      within: timeout
-    ) { [self] in
-      let begin: MonotonicTime = .now
-      state.withLock { $0.begin = begin }
-      var result = State()
-      touch()
-      do throws(FileError) {
-        try Files.syncDirectory(path, .ifPossible)
-      } catch {
-        result.failure = error.reason
-      }
-      result.duration = begin.age
-      state.withLock { $0 = result }
-      return result.failure == nil
+    await check.passes(within: timeout) { [self] in
+      (try? await BlockingWork.run(name: "martlet-probe") { self.sync() }) ?? false
     }
-    return hasSucceeded == true
+  }
+
+  private func sync() -> Bool {
+    let begin: MonotonicTime = .now
+    state.withLock { $0.begin = begin }
+    var result = State()
+    touch()
+    do throws(FileError) {
+      try Files.syncDirectory(path, .ifPossible)
+    } catch {
+      result.failure = error.reason
+    }
+    result.duration = begin.age
+    state.withLock { $0 = result }
+    return result.failure == nil
   }
 
   /// Without a change, a sync does not reach the device, a frozen file system or an NFS server.

@@ -4,19 +4,12 @@ import MartletPeer
 import MartletProto
 import MartletReplica
 import MartletTelemetry
-import MartletThreads
-import Synchronization
 
 /// Reports whether a member serves clients, and what may make it slow. Thread-safe.
 final class ProgressReporter: Sendable {
   private let member: LocalMember
   private let timings: RecentTimings
-  private let work = BlockingWork()
-  /// The last linearizable read counts for the reports that begin until this time. Nil if it has failed.
-  private let readExpiry = Mutex<MonotonicTime?>(nil)
-
-  /// A read that outlasts its report counts for the next ones within this time.
-  private static let readAgeMax: Duration = .seconds(2)
+  private let read = RepeatedCheck()
 
   init(_ member: LocalMember, _ timings: RecentTimings) {
     self.member = member
@@ -25,12 +18,12 @@ final class ProgressReporter: Sendable {
 
   /// Waits at most `timeout` for a linearizable read.
   func report(within timeout: Duration) async -> Martletpb.ProgressReport {
-    let begin: MonotonicTime = .now
-    try? await work.ask("the read", within: timeout) {
-      await self.read(dueAt: begin.advanced(by: timeout))
+    let hasRead: Bool = await read.passes(within: timeout) { [self] in
+      guard await member.linearizableReadFailure() == nil else { return false }
+      return await waitForLogWrites()
     }
     var report = Martletpb.ProgressReport(readiness: member.readiness.rawValue)
-    report.hasRead = readExpiry.withLock { $0 }.map { $0 >= begin } ?? false
+    report.hasRead = hasRead
     report.syncs = Martletpb.Timings(timings.syncs)
     report.schedulingDelays = Martletpb.Timings(timings.schedulingDelays)
     report.timeouts = timings.timeoutCount
@@ -43,22 +36,15 @@ final class ProgressReporter: Sendable {
     return report
   }
 
-  private func read(dueAt deadline: MonotonicTime) async {
-    var hasSucceeded: Bool = await member.linearizableReadFailure() == nil
-    if hasSucceeded { hasSucceeded = await waitForWritesOfOnlyVoter() }
-    let end: MonotonicTime = .now
-    let expiry: MonotonicTime = end < deadline ? end : end.advanced(by: Self.readAgeMax)
-    readExpiry.withLock { $0 = hasSucceeded ? expiry : nil }
-  }
-
-  /// Its read waits for no write in flight, and so would not notice a hung disk. Returns false after a timeout.
-  private func waitForWritesOfOnlyVoter() async -> Bool {
+  /// A read waits only for committed entries, and so would not notice a hung disk that prevents their commit. Returns false
+  /// after a timeout.
+  private func waitForLogWrites() async -> Bool {
     let begin: ReplicaStatus = member.status.current
-    guard begin.readsAreLocal else { return true }
-    // The report names a log that is known to fail.
+    // The report names a log that is known to fail. A new leader may shorten the log.
     let hasEnded: @Sendable () -> Bool = { [member] in
       let current: ReplicaStatus = member.status.current
-      return current.applied >= begin.lastIndex || current.logState != .working
+      return current.durable >= min(begin.lastIndex, current.lastIndex)
+        || current.logState != .working
     }
     await member.wait(nanoseconds: member.proposalTimeoutNanoseconds, until: hasEnded)
     return hasEnded()
