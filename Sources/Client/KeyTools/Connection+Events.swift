@@ -19,12 +19,22 @@ extension Connection {
       }
     }
     defer { asking.cancel() }
-    var batches = watch.batches.makeAsyncIterator()
-    while let batch = try await batches.next() {
+    while let batch = try await nextBatch(of: watch, range) {
       for event in batch.events where revisions.contains(event.revision) { try await body(event) }
       if batch.revision >= revisions.upperBound { break }
     }
     await watch.cancel()
+  }
+
+  /// The wait has no time limit, because a member may have to read its whole history. It fails if no progress can end it.
+  private func nextBatch(of watch: Watch, _ range: KeyRange) async throws -> WatchBatch? {
+    let check = Task {
+      try await Task.sleep(for: timeout)
+      await watch.endIfProgressIsIgnored(probing: range)
+    }
+    defer { check.cancel() }
+    var batches = watch.batches.makeAsyncIterator()
+    return try await batches.next()
   }
 
   /// Calls `body` with the changes to the keys of a prefix from revision `first` until now, the oldest first, as far as

@@ -38,6 +38,11 @@ public struct Watch: AsyncSequence, Sendable {
     await reader.session.requestProgress()
   }
 
+  /// Ends the watch with an error if the server ignores progress requests. The client must be permitted to watch `range`.
+  package func endIfProgressIsIgnored(probing range: KeyRange) async {
+    await reader.session.endIfProgressIsIgnored(probing: range)
+  }
+
   /// Ends the watch: a reader gets `canceled`. Safe to repeat.
   public func cancel() async {
     await reader.session.end(.canceled())

@@ -1,4 +1,5 @@
 import Logging
+import MartletBase
 import MartletProto
 import MartletRPC
 
@@ -53,6 +54,21 @@ actor WatchSession {
         try await Task.sleep(for: WatchHeartbeat.interval)
       } while await self?.repeatProgressRequest() == true
     }
+  }
+
+  /// The probe has its own stream, because a watch that is behind delays the responses on its stream.
+  func endIfProgressIsIgnored(probing range: KeyRange) async {
+    let probe = WatchSession(scope, range, WatchOptions(), stream: .dedicated)
+    do throws(ClientError) {
+      _ = try await probe.start()
+      await probe.requestProgress()
+      _ = try await withTimeout(WatchHeartbeat.silenceMax) { () async throws(ClientError) in
+        try await probe.next()
+      }
+    } catch {
+      if error.code == .canceled, !Task.isCancelled { end(.progressIgnored) }
+    }
+    await probe.end(.canceled())
   }
 
   /// Has the owner of a watch that does not resume verify by a read that it lacks nothing up to `revision`.
@@ -205,6 +221,12 @@ actor WatchSession {
 }
 
 extension ClientError {
+  fileprivate static let progressIgnored = ClientError(
+    .unavailable,
+    "the endpoint ignores a watch's progress requests, as etcd's gRPC proxy does; connect to a member",
+    outcome: .notDone
+  )
+
   fileprivate init(cancelling response: Etcdserverpb.WatchResponse, at endpoint: Endpoint) {
     self.init(
       reason: response.cancelReason,
