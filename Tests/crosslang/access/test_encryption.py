@@ -19,6 +19,7 @@ import pytest
 from cluster_load import eventually
 from harness import START_SECONDS, Cluster, Member, etcdctl, martlet_binary
 from support.archives import extract
+from support.releases import each_released_folder
 from support.status import Step, remedy
 from support.unlinted import RELEASED, released
 from support.v2 import ask, write
@@ -169,7 +170,7 @@ def test_turned_on_later(end, new_key):
 
 
 @pytest.mark.parametrize("end", [pytest.param("clean", marks=pytest.mark.exhaustive), "killed"])
-@pytest.mark.parametrize("folder", released.FOLDERS, ids=lambda folder: folder.name)
+@each_released_folder
 def test_released_data(folder, end, new_key, tmp_path):
     extract(folder / f"member-{end}.tar.gz", tmp_path)
     made, = tmp_path.iterdir()
@@ -185,7 +186,7 @@ def test_released_data(folder, end, new_key, tmp_path):
         released.check_lease(member, released.ROOT_LOGIN)
 
 
-@pytest.mark.parametrize("folder", released.FOLDERS, ids=lambda folder: folder.name)
+@each_released_folder
 def test_released_snapshot(folder, new_key, tmp_path):
     saved = tmp_path / "snap.db"
     saved.write_bytes(gzip.decompress((folder / "snap.db.gz").read_bytes()))

@@ -570,6 +570,7 @@ def copy_sparsely(source: pathlib.Path, target: pathlib.Path) -> None:
     subprocess.run(["cp", "-a", "--sparse=always", source, target], check=True)
 
 
+@pytest.mark.exhaustive
 def test_kills_during_promotion(site):
     site.primary.start()
     last = site.put("a")

@@ -82,7 +82,7 @@ def assert_sent_elsewhere(call) -> None:
 
 
 @pytest.mark.parametrize(("fault", "has_released_peers"), [
-    ("full", False), ("hung", False), pytest.param("failing", False, marks=pytest.mark.exhaustive),
+    ("full", False), *(pytest.param(fault, False, marks=pytest.mark.exhaustive) for fault in ("hung", "failing")),
     pytest.param("hung", True, marks=pytest.mark.release("0.6.0"))])
 def test_what_ends_and_what_continues(api, stubs, sync_program, fault, has_released_peers):
     pb = api.pb

@@ -13,6 +13,7 @@ from cluster_load import API, check_equal_stores, eventually
 from harness import STEADY, Cluster, Member, etcdctl
 from support import fixtures, unlinted
 from support.archives import extract
+from support.releases import each_released_folder
 from support.status import Step, remedy
 from support.unlinted import fill, released
 
@@ -59,7 +60,7 @@ def release(member: Member) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("end", [pytest.param("clean", marks=pytest.mark.exhaustive), "killed"])
-@pytest.mark.parametrize("folder", released.FOLDERS, ids=lambda folder: folder.name)
+@each_released_folder
 def test_released_data_converts(folder, end, tmp_path):
     extract(folder / f"member-{end}.tar.gz", tmp_path)
     made, = tmp_path.iterdir()

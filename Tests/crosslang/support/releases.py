@@ -4,11 +4,16 @@ import os
 
 import pytest
 from harness import Member
+from runner.releases import LAST, RELEASES
 
-from support.unlinted import RELEASED
+from support.unlinted import RELEASED, released
 
 HOLD = "--max-feature-level=1"
 needs_release = pytest.mark.release("0.2.0")
+# For the conversions of released data. The gate converts the oldest and the newest; test_released.py opens them all.
+each_released_folder = pytest.mark.parametrize("folder", [
+    pytest.param(folder, id=folder.name, marks=[] if folder.name in ("15ff496", RELEASES[LAST].commit) else [pytest.mark.exhaustive])
+    for folder in released.FOLDERS])
 
 
 def use_released_version(member: Member) -> None:

@@ -37,7 +37,7 @@ def cases(every: list, in_gate: list) -> list:
 
 @pytest.mark.parametrize(("surroundings", "condition"), cases(
     [(kind, condition) for kind in KINDS for condition in ("quiet", "busy")],
-    [("nginx", "quiet"), ("haproxy-h2", "quiet"), ("grpc-proxy", "quiet"), ("etcd-proxy", "quiet"), ("direct", "busy")]))
+    [("nginx", "quiet"), ("grpc-proxy", "quiet"), ("etcd-proxy", "quiet"), ("direct", "busy")]))
 def test_nothing_is_lost_or_reloaded_without_a_fault(api, tmp_path, surroundings, condition):
     ttl = IDLE_SECONDS + 1
     with site(api, tmp_path, surroundings) as (cluster, administrator):

@@ -47,6 +47,7 @@ def test_one_member_at_a_time_and_one_forgotten(security):
         assert cluster.shell(c, "etcdctl get '' --prefix --keys-only").split() == ["etcd", "martlet"]
 
 
+@pytest.mark.exhaustive
 def test_a_trial_is_reverted_only_without_a_loss():
     with SwitchedCluster() as cluster:
         cluster.enable_authentication()
