@@ -355,6 +355,7 @@ def test_nothing_is_pruned_before_a_later_base_is_verified(target):
         assert bases(target)[0].index <= Operator(member).wait_until_healthy()["backup"]["verified"]["index"]
 
 
+@pytest.mark.exhaustive
 def test_new_bases_and_pruning_fail_no_verification(target):
     flags = [f"--backup-url=file://{target}", "--backup-retention=1s", "--backup-verify-interval=1ms"]
     with Member("martlet", flags) as member:

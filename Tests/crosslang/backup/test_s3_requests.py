@@ -57,6 +57,7 @@ def test_a_restore_lists_only_what_it_needs(bucket):
         assert len(bucket.listings) <= 12
 
 
+@pytest.mark.exhaustive
 def test_a_restore_waits_while_the_server_is_throttling(bucket):
     refusals = itertools.count()
     member = Member("martlet")
@@ -90,6 +91,7 @@ def test_a_standby_lists_an_idle_bucket_rarely():
                 standby, "get", "key", "--consistency=s").stdout)
 
 
+@pytest.mark.exhaustive
 def test_the_upload_interval_limits_the_segments():
     bucket = MockBucket()
     flags = (f"--backup-url={URL}", "--backup-upload-interval=30s")

@@ -285,6 +285,7 @@ def hanging_bucket(folder: pathlib.Path, monkeypatch):
             server.shutdown()
 
 
+@pytest.mark.exhaustive
 def test_its_own_hung_disk_is_named_but_not_at_once(site, sync_program):
     """A failure takes the standby out of a load balancer, which a short hang must not do."""
     site.primary.start()

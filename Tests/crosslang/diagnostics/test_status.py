@@ -140,6 +140,7 @@ def test_from_healthy_to_no_quorum_and_back():
         remedy(cluster, "m3 has been down", {"Start it": lambda _: third.start()})
 
 
+@pytest.mark.exhaustive
 def test_a_gateway_leads_clients_away_from_a_member_that_is_not_ready():
     with Cluster("martlet", size=2, flags=FAST) as cluster, Member("martlet") as ready:
         waiting, lost = cluster.members

@@ -37,6 +37,11 @@ def test_a_part_runs_every_python_test(parts):
     assert set(parts.values()) | set(tiers.REPEATED) == running
 
 
+def test_the_marker_of_a_case_overrides_that_of_its_function(parts):
+    name = "crosslang/store/test_store_format.py::test_released_data_converts"
+    assert (parts[f"{name}[15ff496-killed]"], parts[f"{name}[15ff496-clean]"]) == ("system", "exhaustive")
+
+
 def test_every_python_file_with_tests_is_collected(parts):
     files = {path.relative_to(TESTS) for path in TESTS.rglob("*.py") if "\ndef test_" in path.read_text()}
     assert {str(file) for file in files if file.parts[0] not in SEPARATE} == {test.partition("::")[0] for test in parts}

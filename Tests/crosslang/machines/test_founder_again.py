@@ -52,6 +52,7 @@ def test_it_stops_for_good_and_the_others_continue(tmp_path, is_restored):
         assert succeed(founder, "get", "key").stdout == ("key\nold\n" if is_restored else "")
 
 
+@pytest.mark.exhaustive
 def test_an_old_member_without_a_leader_does_not_stop_it_but_is_reported():
     with Cluster("martlet", 1) as cluster:
         grow(cluster)

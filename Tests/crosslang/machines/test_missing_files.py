@@ -32,7 +32,8 @@ def wait_until_writes_fail(member: Member) -> None:
     eventually("a failed write", lambda: martletctl(member, "put", "probe", "", check=False).returncode, pause=0.5)
 
 
-@pytest.mark.parametrize("pattern", ["member", "member/log/*.log", "member/db/store.mdb"])
+@pytest.mark.parametrize("pattern", [
+    "member", *(pytest.param(pattern, marks=pytest.mark.exhaustive) for pattern in ("member/log/*.log", "member/db/store.mdb"))])
 def test_a_snapshot_rescues_the_data_of_deleted_files(tmp_path, pattern):
     with Member("martlet") as member:
         operator = Operator(member)
@@ -49,6 +50,7 @@ def test_a_snapshot_rescues_the_data_of_deleted_files(tmp_path, pattern):
         assert succeed(restored, "get", "key").stdout == "key\nacknowledged\n"
 
 
+@pytest.mark.exhaustive
 def test_a_member_leaves_a_replacement_alone_and_recovers_with_its_own_files():
     def content() -> dict:
         return {path: path.read_bytes() for path in data(member).glob("member/log/*")}

@@ -83,7 +83,7 @@ def assert_sent_elsewhere(call) -> None:
 
 @pytest.mark.parametrize(("fault", "has_released_peers"), [
     ("full", False), *(pytest.param(fault, False, marks=pytest.mark.exhaustive) for fault in ("hung", "failing")),
-    pytest.param("hung", True, marks=pytest.mark.release("0.6.0"))])
+    pytest.param("hung", True, marks=[pytest.mark.release("0.6.0"), pytest.mark.exhaustive])])
 def test_what_ends_and_what_continues(api, stubs, sync_program, fault, has_released_peers):
     pb = api.pb
     health_pb, health_grpc = load(stubs, "health/v1", "health")
@@ -283,6 +283,7 @@ def test_a_leader_whose_disk_fails_is_replaced(api, scene):
     wait_for_log(scene.member, "accepts clients again")
 
 
+@pytest.mark.exhaustive
 def test_a_lease_that_is_renewed_there_survives_the_leader(api, sync_program):
     """A stopping leader records the remaining TTLs, so the next renewal needs a log entry, which this member cannot apply."""
     cluster = Cluster("martlet", size=5)

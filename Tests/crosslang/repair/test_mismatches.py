@@ -84,6 +84,7 @@ def test_a_later_majority_replaces_the_alarm(api):  # noqa: F811
         assert_all_right(api, cluster)
 
 
+@pytest.mark.exhaustive
 def test_a_copy_of_wrong_data_does_not_outvote_the_right_data(api):  # noqa: F811
     with Cluster("martlet", flags=FLAGS) as cluster:
         wrong, copy, right = cluster.members

@@ -69,6 +69,7 @@ def test_the_only_voter_shares_a_new_flag_before_it_serves(tmp_path):
         assert {setting["value"] for setting in listing} == {QUOTA, "24h", None}
 
 
+@pytest.mark.exhaustive
 def test_a_newcomer_with_a_small_quota_stays_a_learner():
     with ManagedCluster(1) as cluster:
         first = cluster.members[0]

@@ -116,6 +116,7 @@ def test_a_bucket_is_tried_and_secrets_stay_out():
         assert "hunter2" not in printed and mock_bucket.ACCOUNT.secret not in printed
 
 
+@pytest.mark.exhaustive
 def test_a_hung_target_blocks_neither_a_start_nor_its_correction():
     bucket = mock_bucket.MockBucket()
     with bucket.serve() as relay, s3_servers.S3Member(relay.environment()) as member:

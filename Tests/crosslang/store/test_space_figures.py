@@ -56,6 +56,7 @@ def test_the_size_in_use_is_that_after_a_defragmentation(aged):
     assert before.dbSize < 0.95 * QUOTA_BYTES
 
 
+@pytest.mark.exhaustive
 def test_a_range_outlasts_a_compaction(aged):
     import rpc_pb2_grpc
     source = random.Random(2)

@@ -68,7 +68,9 @@ def add_marks(item: pytest.Function) -> None:
 
 def part_of(item: pytest.Item) -> str:
     """`default`, `system`, or one of the parts that only `--all` runs."""
-    names = [mark.name for mark in item.iter_markers()]
+    # pytest lists a function's markers before those of its case, although these are closer.
+    own_marks = item.callspec.marks if hasattr(item, "callspec") else []
+    names = [mark.name for mark in (*own_marks, *item.iter_markers())]
     cost = next((name for name in names if name in COSTS), "fast")
     if long := item.get_closest_marker("long"):
         return long.args[0] if long.args else "long"

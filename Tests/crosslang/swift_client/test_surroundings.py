@@ -37,7 +37,7 @@ def cases(every: list, in_gate: list) -> list:
 
 @pytest.mark.parametrize(("surroundings", "condition"), cases(
     [(kind, condition) for kind in KINDS for condition in ("quiet", "busy")],
-    [("nginx", "quiet"), ("grpc-proxy", "quiet"), ("etcd-proxy", "quiet"), ("direct", "busy")]))
+    [("nginx", "quiet"), ("grpc-proxy", "quiet")]))
 def test_nothing_is_lost_or_reloaded_without_a_fault(api, tmp_path, surroundings, condition):
     ttl = IDLE_SECONDS + 1
     with site(api, tmp_path, surroundings) as (cluster, administrator):
@@ -73,7 +73,7 @@ def test_nothing_is_lost_or_reloaded_without_a_fault(api, tmp_path, surroundings
 @pytest.mark.parametrize(("surroundings", "fault"), cases(
     [(kind, fault) for kind in (*KINDS, *FROM_GUIDE, "grpc-proxy to haproxy-tcp", "grpc-proxy to nginx-guide")
      if kind != "etcd-proxy" for fault in ("without peers", "hung")],
-    [("grpc-proxy", "without peers"), ("name", "hung"), ("haproxy-guide", "hung"), ("nginx-guide", "without peers")]))
+    [("name", "hung"), ("haproxy-guide", "hung"), ("nginx-guide", "without peers")]))
 def test_a_client_leaves_a_member_that_stays_out(api, tmp_path, surroundings, fault):
     with site(api, tmp_path, surroundings) as (cluster, administrator):
         worker = start_probe(cluster.start_worker(0, {"TTL": "15"}))

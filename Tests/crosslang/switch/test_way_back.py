@@ -29,7 +29,6 @@ def verified(cluster, member, count):
     eventually("the comparison", lambda: f"etcd has all {count} keys" in cluster.to_etcd(member, "verify"), pause=0.2)
 
 
-@pytest.mark.slow
 def test_each_omitted_or_repeated_step_is_caught():
     with SwitchedCluster("plain") as cluster:
         a, b, c = cluster.old
