@@ -78,7 +78,7 @@ PARTS = {
         Step("compiler warnings", lambda _: find_warnings(ROOT), [build]),
         command("Python lint", "Tests/lint-python", tools),
         command("generated code", "codegen/generate --check", tools),
-        python_tests("system", tools, releases=[LAST], workers=9),
+        python_tests("system", tools, releases=[LAST], workers=8),
         command("documentation", "Tests/documentation", tools),
         command("models", "Tests/models/run", tools),
     ],
