@@ -83,7 +83,7 @@ PARTS = {
         command("models", "Tests/models/run", tools),
     ],
     "exhaustive": [
-        python_tests("exhaustive", tools),
+        python_tests("exhaustive", all_tools),
         swift_tests("coverage of the simulator", RELEASE, build, may_skip=False, arguments=["--filter", COVERAGE_TEST]),
     ],
     "etcd": [
@@ -95,7 +95,7 @@ PARTS = {
     "release": [python_tests("release", all_tools), command("static link for arm64", "Tests/arm64/run static", all_tools)],
     "languages": [python_tests("languages", all_tools, workers=1)],
     "benchmarks": [command(f"smoke run of {name}.py", f".build/venv/bin/python Tests/compare/{name}.py --smoke",
-                           tools) for name in BENCHMARKS],
+                           all_tools) for name in BENCHMARKS],
     "debug": debug_steps(libraries, set(), seeds=12),
     "sanitizer": sanitizer_steps(libraries),
     "seeds": [

@@ -56,7 +56,7 @@ class Tools:
 def build_driver() -> pathlib.Path:
     compiler = next(GO.glob("usr/lib/go-*/bin/go"), None)
     if compiler is None:
-        sys.exit(f"{GO} has no Go compiler; run Tests/install --tests")
+        sys.exit(f"{GO} has no Go compiler; run Tests/install --all")
     # Working trees may share GO.
     program = harness.ROOT / ".build/compare-driver"
     environment = {**os.environ, "GOROOT": str(compiler.parents[1]), "GO111MODULE": "off",
