@@ -27,7 +27,7 @@ let leanTest = releaseFlags(
   "-no-emit-module-separately-wmo",
   "-index-ignore-system-modules",
   "-Xfrontend",
-  "-gline-tables-only",
+  "-gnone",
   "-Xfrontend",
   "-disable-llvm-verify"
 )
