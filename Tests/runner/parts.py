@@ -17,8 +17,8 @@ from runner.swift_builds import (
 from runner.swift_tests import swift_tests
 
 SYSTEM_TAGS = {"root", "slow"}
-# The tests without timers run serially. Their slowest target has its own step, so that the tier uses two cores to its end.
-STORAGE_TESTS = "^StorageTests"
+# The tests without timers run serially. The slowest targets have their own step, so that the tier uses two cores to its end.
+SLOWEST_TARGETS = "^(Raft|Simulation|Storage)Tests"
 # Takes over a minute. The gate checks the simulator's reach with the injected bugs.
 COVERAGE_TEST = "everyNamedStateIsReached"
 # Without the cache, each worker of each later part rewrites the assertions of all test files again.
@@ -64,23 +64,24 @@ PARTS = {
         clients,
         python_tests("default", build, clients, workers=4, variables=CACHE_BYTECODE),
         swift_tests("Swift tests without timers", RELEASE, build, without=SYSTEM_TAGS | {"timers"},
-                    arguments=["--no-parallel", "--skip", STORAGE_TESTS]),
+                    arguments=["--no-parallel", "--skip", SLOWEST_TARGETS]),
         swift_tests("Swift tests with timers", RELEASE, build, only={"timers"}, without=SYSTEM_TAGS),
-        swift_tests("Swift tests of the storage", RELEASE, build, without=SYSTEM_TAGS | {"timers"},
-                    arguments=["--no-parallel", "--filter", STORAGE_TESTS]),
+        swift_tests("Swift tests of the slowest targets", RELEASE, build, without=SYSTEM_TAGS | {"timers"},
+                    arguments=["--no-parallel", "--filter", SLOWEST_TARGETS]),
     ],
     "system": [
         tools,
-        command("Swift format", "swift format lint --strict --recursive Package.swift Sources Tests"),
         build_releases([LAST], packages),
+        # No step waits for these two, so they take the processor time that the others leave.
+        command("Swift format", "nice -n 19 swift format lint --strict --recursive Package.swift Sources Tests"),
+        command("models", "nice -n 19 Tests/models/run", tools),
         swift_tests("Swift tests of system", RELEASE, build, only=SYSTEM_TAGS, may_skip=False,
                     arguments=["--skip", COVERAGE_TEST]),
         Step("compiler warnings", lambda _: find_warnings(ROOT), [build]),
         command("Python lint", "Tests/lint-python", tools),
         command("generated code", "codegen/generate --check", tools),
-        python_tests("system", tools, releases=[LAST], workers=8),
         command("documentation", "Tests/documentation", tools),
-        command("models", "Tests/models/run", tools),
+        python_tests("system", tools, releases=[LAST], workers=8),
     ],
     "exhaustive": [
         python_tests("exhaustive", all_tools),

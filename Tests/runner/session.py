@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from runner.steps import ROOT, Result, Step, has_failure
 
 # Most steps either wait much of the time or use one core.
-CONCURRENT_STEPS = 3
+CONCURRENT_STEPS = 4
 SLOWEST_COUNT = 5
 REASON_LINES_MAX = 30
 
