@@ -37,7 +37,7 @@ def run_hook(release: Release, folder: pathlib.Path) -> None:
     assert code == 0, (folder / "log").read_text()
 
 
-@pytest.mark.parametrize("case", CASES)
+@pytest.mark.parametrize("case", [pytest.param(case, marks=[pytest.mark.exhaustive] * (case != "managed")) for case in CASES])
 def test_the_hook_succeeds(kubernetes, tmp_path, case):
     release = Release(kubernetes, replicaCount=1, **nested(CASES[case]))
     authority = Authority(tmp_path, "own-ca")

@@ -23,6 +23,7 @@ def targets(tmp_path_factory):
     return targets_in(tmp_path_factory.mktemp("clone") / "martlet")
 
 
+@pytest.mark.exhaustive
 def test_the_manifest_is_the_same_in_any_folder(targets, tmp_path):
     assert targets_in(tmp_path / "checkouts/martlet") == targets
 

@@ -11,7 +11,7 @@ from harness import Member, etcdctl
 from support import pages
 from support.pages import MARKUP, ZONE_TEXT, check, opened, rows
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.exhaustive
 
 browser = pages.browser
 ROOT, ALICE = "--user=root:secret", "--user=alice:secret"

@@ -11,7 +11,7 @@ from support import pages
 from support.credentials import add_user, issue, listed
 from support.pages import MARKUP, check, opened, refresh_until, rows, shown_time, visit
 
-pytestmark = pytest.mark.tools
+pytestmark = [pytest.mark.tools, pytest.mark.exhaustive]
 
 browser = pages.browser
 PREVIOUS = os.environ.get("MARTLET_0_3_0_BIN_DIR")

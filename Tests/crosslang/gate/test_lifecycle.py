@@ -56,7 +56,8 @@ def test_an_impossible_plan_is_rejected(text):
 
 @pytest.mark.root
 @pytest.mark.etcd
-@pytest.mark.parametrize("seed", [18, pytest.param(39, marks=pytest.mark.exhaustive)])
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("seed", [18, 39])
 def test_a_short_seed(seed, tmp_path):
     record = tmp_path / "record"
     output(ROOT / "Tests/lifecycle/run", f"--seed={seed}", "--steps=3", "--no-reduce", f"--record={record}")

@@ -161,6 +161,7 @@ def delete_all_under_watchers(api: API, members: list[Member], count: int) -> in
     pytest.param(128, 48, 30_000_000, marks=pytest.mark.long),
     pytest.param(1024, 48, 30_000_000, marks=pytest.mark.long),
 ])
+@pytest.mark.exhaustive
 def test_short_lived_keys(api, mebibytes, key_bytes, key_count):  # noqa: F811
     with limited(Cluster("martlet", size=1, flags=SPACE), [mebibytes]) as cluster:
         member, = cluster.members

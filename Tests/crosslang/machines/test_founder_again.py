@@ -22,7 +22,7 @@ def grow(cluster: Cluster) -> None:
         joiner.start()
 
 
-@pytest.mark.parametrize("is_restored", [False, True])
+@pytest.mark.parametrize("is_restored", [False, pytest.param(True, marks=pytest.mark.exhaustive)])
 def test_it_stops_for_good_and_the_others_continue(tmp_path, is_restored):
     with Cluster("martlet", 1) as cluster:
         grow(cluster)

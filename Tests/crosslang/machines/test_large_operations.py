@@ -87,6 +87,7 @@ def test_a_lease_with_all_keys_is_revoked(api):
         assert count_keys(api, cluster.members[0].start()) == 0
 
 
+@pytest.mark.exhaustive
 def test_a_sorted_range_needs_memory_only_for_its_limit(api):
     with limited_cluster(1) as cluster, connect(cluster.members[0]) as channel:
         count = 300_000

@@ -43,6 +43,7 @@ def text(data: bytes) -> str:
     return base64.b64encode(data).decode()
 
 
+@pytest.mark.exhaustive
 def test_a_json_watch_gets_a_large_revision_in_one_line(server):
     fill(server, b"k/")
     create = {"key": text(b"k/"), "range_end": text(b"k0"), "prev_kv": True}

@@ -66,7 +66,7 @@ def test_a_restart_after_a_fast_load_uses_the_index(api: API, size: int, tmp_pat
         assert has_used_index(member) and not damage.logged(member, "indexed the store")
 
 
-@pytest.mark.parametrize("source", ["snapshot", "backup", "directory"])
+@pytest.mark.parametrize("source", ["snapshot", *(pytest.param(source, marks=pytest.mark.exhaustive) for source in ("backup", "directory"))])
 def test_a_restored_store_has_its_index(api: API, source: str, tmp_path: pathlib.Path) -> None:
     url, restored = f"file://{tmp_path}/backup", Member("martlet", data_dir=str(tmp_path))
     with Member("martlet", [f"--backup-url={url}"] if source == "backup" else []) as member:

@@ -50,6 +50,7 @@ def refusal_without_a_change(member: Member, *flags: str) -> str:
     return done.stderr
 
 
+@pytest.mark.exhaustive
 def test_a_take_over_waits_for_usable_files(office):
     with unfit_cluster("etcd", 2, office) as cluster:
         first = cluster.members[0]

@@ -73,6 +73,7 @@ def test_a_root_password(api, kubernetes, managed):
     assert "root" in Application(api, release, login=ROOT).call("Auth.UserList").users
 
 
+@pytest.mark.exhaustive
 def test_existing_certificates(api, kubernetes, tmp_path):
     release = Release(kubernetes, managed=False)
     names = f"DNS:*.demo-etcd-headless.default.svc.cluster.local,DNS:{release.service_host},DNS:localhost,IP:127.0.0.1"

@@ -43,6 +43,7 @@ def assert_requires_login(client, url):
 
 
 @pytest.mark.etcd
+@pytest.mark.exhaustive
 def test_apisix_keeps_its_volume(image, host, lan):
     with Member("etcd", data_dir=str(volume(host)), name="default", release="3.5") as etcd:
         etcdctl(etcd, "put", "/apisix/route", "kept")

@@ -83,6 +83,7 @@ def test_docker_run(image, host, lan):
 
 
 @pytest.mark.etcd
+@pytest.mark.exhaustive
 def test_milvus(image, host):
     """On the volume that etcd has left."""
     with Member("etcd", data_dir=str(volume(host)), release="3.5") as etcd:
@@ -98,6 +99,7 @@ def test_milvus(image, host):
     assert container.exec("etcdctl --endpoints etcd:2379 get by-dev/meta") == "by-dev/meta\nkept\n"
 
 
+@pytest.mark.exhaustive
 def test_testcontainers_go(image, lan):
     hosts = {name: lan.host(name) for name in ("etcd-1", "etcd-2", "etcd-3")}
     cluster = ",".join(f"{name}=http://{name}:2380" for name in hosts)
@@ -111,6 +113,7 @@ def test_testcontainers_go(image, lan):
     assert nodes[2].exec("etcdctl get greeting") == "greeting\nhello\n"
 
 
+@pytest.mark.exhaustive
 def test_testcontainers_java(image, host):
     Container(image, host, """etcd --name etcd0 --advertise-client-urls http://0.0.0.0:2379
         --listen-client-urls http://0.0.0.0:2379 --data-dir /tmp/etcd-data""",
@@ -118,6 +121,7 @@ def test_testcontainers_java(image, host):
     assert json.loads(host.get(f"http://{host.address}:2379/health"))["health"] == "true"
 
 
+@pytest.mark.exhaustive
 def test_testcontainers_node(image, host):
     container = Container(image, host, f"""etcd --name etcd-test {LISTEN}
         --initial-advertise-peer-urls http://0.0.0.0:2380 --advertise-client-urls http://0.0.0.0:2379""").start()
@@ -147,6 +151,7 @@ TALOS_CIPHERS = ",".join(f"TLS_ECDHE_{key}_WITH_{cipher}" for key in ("ECDSA", "
      {"ETCD_CIPHER_SUITES": TALOS_CIPHERS, "ETCD_UNSUPPORTED_ARCH": "arm64"}),
     ("""--feature-gates=InitialCorruptCheck=true --feature-gates=CompactHashCheck=true --tls-min-version=TLS1.3
         --watch-progress-notify-interval=5s --listen-client-http-urls=https://[::]:2383""", {})], ids=["3.5", "3.6"])
+@pytest.mark.exhaustive
 def test_talos(image, host, flags, env):
     volumes, member, client = mutual_tls(host, "/system/secrets/etcd", 60)
     volumes["/var/lib/etcd"] = volume(host, 60)

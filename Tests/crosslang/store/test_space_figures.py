@@ -49,6 +49,7 @@ def aged():
         yield server
 
 
+@pytest.mark.exhaustive
 def test_the_size_in_use_is_that_after_a_defragmentation(aged):
     before = status(aged)
     aged.maintenance.Defragment(aged.pb.DefragmentRequest())

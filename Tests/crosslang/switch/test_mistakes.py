@@ -172,7 +172,7 @@ def test_etcd_is_started_again_after_a_kill_during_the_conversion(file, member, 
 
 
 @pytest.mark.root
-@pytest.mark.parametrize("free", [1, 6], ids=["foreseen", "during the conversion"])
+@pytest.mark.parametrize("free", [pytest.param(1, marks=pytest.mark.exhaustive), 6], ids=["foreseen", "during the conversion"])
 def test_a_full_disk(free, tmp_path):
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=400m", "none", tmp_path], check=True)
     try:

@@ -8,7 +8,7 @@ from certificates import openssl
 from cluster_load import eventually
 from support.switching import BACK, FORWARD, SwitchedCluster
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.exhaustive
 
 
 # A lease of ten seconds needs an idle machine.

@@ -235,7 +235,7 @@ def test_jwt_with_a_key_of_1024_bits(tmp_path):
             etcdctl(member, *words.split())
 
 
-@pytest.mark.parametrize("source", ["directory", "trimmed", "snapshot"])
+@pytest.mark.parametrize("source", ["directory", pytest.param("trimmed", marks=pytest.mark.exhaustive), "snapshot"])
 def test_files_of_etcd_3_7(source, tmp_path):
     member = served("martlet", tmp_path)
     if source != "snapshot":
