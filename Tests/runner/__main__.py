@@ -42,6 +42,8 @@ def main() -> int:
         if os.geteuid() != 0 and any(map(needs_root, steps)):
             parser.error(f"{name} installs packages and needs root; run it in a container or a virtual machine")
     os.environ["MARTLET_BIN_DIR"] = f"{ROOT}/.build/release"
+    # With it, every worker and every script of a test would compile its modules again.
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     # A shell's background job ignores interrupts, and so would every program that a test interrupts.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     signal.signal(signal.SIGTERM, interrupt)

@@ -3,7 +3,7 @@
 import os
 import random
 
-from runner.python_tests import build_releases, python_tests
+from runner.python_tests import PYTEST, build_releases, python_tests
 from runner.releases import LAST, RELEASES
 from runner.steps import ROOT, Step, command
 from runner.swift_builds import (
@@ -21,8 +21,6 @@ SYSTEM_TAGS = {"root", "slow"}
 SLOWEST_TARGETS = "^(Raft|Simulation|Storage)Tests"
 # Takes over a minute. The gate checks the simulator's reach with the injected bugs.
 COVERAGE_TEST = "everyNamedStateIsReached"
-# Without the cache, each worker of each later part rewrites the assertions of all test files again.
-CACHE_BYTECODE = {"PYTHONDONTWRITEBYTECODE": ""}
 BENCHMARKS = ("switch", "compare", "compare_cluster", "failover", "library", "v2", "store", "backup", "real", "load", "handshakes",
               "recovery", "memory", "partial")
 # The cases of Tests/systems/run.
@@ -36,6 +34,8 @@ SANITIZER_OPTIONS = "halt_on_error=1 " + os.environ.get("TSAN_OPTIONS", "")
 libraries = command("libraries", "Tests/install")
 libraries_check = command("check of the libraries", "Tests/install --check")
 clients = command("clients", "Tests/install --clients")
+# Compiles the test files during the build. Otherwise all workers would do it at once.
+collection = command("collection of the Python tests", f"{PYTEST} Tests/crosslang --collect-only -qq", clients)
 build = RELEASE.step(libraries)
 # Never concurrently with a build: apt may replace the headers that it reads.
 packages = command("Debian packages", "Tests/install --apt", build)
@@ -61,8 +61,7 @@ def sanitizer_steps(libraries: Step) -> list[Step]:
 PARTS = {
     "default": [
         build,
-        clients,
-        python_tests("default", build, clients, workers=4, variables=CACHE_BYTECODE),
+        python_tests("default", build, collection, workers=4),
         swift_tests("Swift tests without timers", RELEASE, build, without=SYSTEM_TAGS | {"timers"},
                     arguments=["--no-parallel", "--skip", SLOWEST_TARGETS]),
         swift_tests("Swift tests with timers", RELEASE, build, only={"timers"}, without=SYSTEM_TAGS),
@@ -81,7 +80,7 @@ PARTS = {
         command("Python lint", "Tests/lint-python", tools),
         command("generated code", "codegen/generate --check", tools),
         command("documentation", "Tests/documentation", tools),
-        python_tests("system", tools, releases=[LAST], workers=8),
+        python_tests("system", tools, releases=[LAST], workers=10),
     ],
     "exhaustive": [
         python_tests("exhaustive", all_tools),
