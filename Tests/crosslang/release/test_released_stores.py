@@ -10,7 +10,7 @@ from support.archives import extract
 
 
 @pytest.mark.parametrize("commit", ["2b4167a6", "d04ea583", "1255ee0f"])
-@pytest.mark.parametrize("archive", ["encrypted-and-backup.tar.gz", "indexed.tar.gz"])
+@pytest.mark.parametrize("archive", ["encrypted-and-backup.tar.gz", pytest.param("indexed.tar.gz", marks=pytest.mark.slow)])
 def test_all_pairs_are_there(commit, archive, tmp_path):
     extract(ROOT / "Tests/released" / commit / archive, tmp_path)
     [files], [checksum], key = tmp_path.glob("*/member"), tmp_path.glob("*.sha256"), tmp_path / "test.key"
