@@ -29,6 +29,7 @@ def wait_for_backup(backup: pathlib.Path, wanted: int) -> None:
     eventually("the backup", lambda: utl("backup", "verify", f"--from=file://{backup}", f"--rev={wanted}"), pause=0.2)
 
 
+@pytest.mark.exhaustive
 def test_all_machines_are_lost(tmp_path):
     backup, key = tmp_path / "backup", tmp_path / "recovery.key"
     backup.mkdir()

@@ -55,6 +55,7 @@ class AgingCluster(ManagedCluster):
         return [problem["severity"] for problem in Operator(self).status()["problems"] if problem["code"] == "client-certificate-expiring"]
 
 
+@pytest.mark.exhaustive
 def test_the_first_birthday(tmp_path):
     with AgingCluster(2, tmp_path) as cluster:
         first, second = cluster.members

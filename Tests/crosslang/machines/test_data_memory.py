@@ -281,6 +281,7 @@ def test_full_members_recover_after_a_deletion(api, limits, key_bytes, live_mebi
         churn(api, cluster.members, key_bytes, 100_000)
 
 
+@pytest.mark.exhaustive
 def test_history_that_the_owner_does_not_compact(api):  # noqa: F811
     with limited(Cluster("martlet", size=1, flags=FLAGS), [128]) as cluster:
         member, = cluster.members

@@ -19,7 +19,7 @@ CODES = {
     # The link is saturated.
     "long catch-up": {"member-not-ready", "network-slow"},
 }
-IN_GATE = {("full disk", "follower"), ("hung disk", "leader")}
+IN_GATE = ("hung disk", "leader")
 # Long enough for the fault to stop a client, and for a member to notice it.
 ONSET_SECONDS = 3
 
@@ -30,7 +30,7 @@ def go_worker(tmp_path_factory):
 
 
 @pytest.mark.parametrize(("fault", "role"), [
-    pytest.param(fault, role, marks=[pytest.mark.slow] if (fault, role) in IN_GATE else [])
+    pytest.param(fault, role, marks=[pytest.mark.slow] if (fault, role) == IN_GATE else [])
     for fault in FAULTS for role in ("leader", "follower")])
 def test_clients_proceed_and_status_names_the_cause(api, sync_program, go_worker, fault, role):
     with Site("martlet", api, sync_program) as site:

@@ -29,7 +29,8 @@ def expect(cluster, members, health: str, summary: str) -> None:
     eventually(summary, attempt, pause=0.3)
 
 
-@pytest.mark.parametrize("security", ["own", pytest.param("plain", marks=pytest.mark.exhaustive)])
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("security", ["own", "plain"])
 def test_one_member_at_a_time_and_one_forgotten(security):
     with SwitchedCluster(security) as cluster:
         a, b, c = cluster.old

@@ -84,7 +84,7 @@ def confine(member: Member, permission: str) -> None:
         succeed(member, *command.split())
 
 
-@pytest.mark.parametrize(("user", "fence"), [("root", FENCE), ("app", f"app/{FENCE}")])
+@pytest.mark.parametrize(("user", "fence"), [("root", FENCE), pytest.param("app", f"app/{FENCE}", marks=pytest.mark.exhaustive)])
 def test_a_late_write_does_not_restore_a_deleted_key(user, fence):
     with Member("martlet") as source, Member("martlet", ["--bcrypt-cost=4"]) as destination, \
             contextlib.closing(DelayingRelay(destination.port)) as relay:
