@@ -8,7 +8,7 @@ import pytest
 import harness
 import semantics
 
-pytest_plugins = ["support.outcomes", "support.tiers"]
+pytest_plugins = ["support.order", "support.outcomes", "support.tiers"]
 
 
 # A shell gives its background jobs an interrupt that is ignored, and so would all that tests start and

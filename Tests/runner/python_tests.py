@@ -1,4 +1,4 @@
-"""Steps that run the tests in Tests/crosslang. Its plugin support/tiers.py selects those of a part."""
+"""Steps that run the tests in Tests/crosslang. support/tiers.py selects those of a part, and support/order.py orders them."""
 
 import json
 import os
@@ -56,7 +56,8 @@ def python_tests(part: str, *needs: Step, releases: Sequence[str] = (), workers:
                  variables: Mapping[str, str] = {}) -> Step:
     # A test that hangs fails with its stack, and the others still run.
     seconds_max = 7200 if IS_LONG or "MARTLET_LONG" in variables else 600
-    arguments = ["Tests/crosslang", "-v", f"--timeout={seconds_max}", f"-n{workers}", "--dist=loadfile"]
+    arguments = ["Tests/crosslang", "-v", f"--timeout={seconds_max}", f"-n{workers}", "--dist=loadfile",
+                 "--no-loadscope-reorder"]
     return Step(f"Python tests of {part}",
                 lambda log: run_pytest(part, arguments, log, {**CHECKS, **variables, **release_variables(releases)}),
                 [*needs, build_releases(releases, *needs)] if releases else needs)

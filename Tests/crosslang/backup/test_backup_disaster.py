@@ -35,6 +35,7 @@ def put_with_lease(member, key, seconds):
 
 
 @pytest.mark.seeded
+@pytest.mark.lengthy
 def test_everything_is_restored_after_the_loss_of_all_members(api, tmp_path):
     share = tmp_path / "share"
     share.mkdir()

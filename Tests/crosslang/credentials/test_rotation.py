@@ -81,6 +81,7 @@ def test_an_administrator_leaves(tmp_path):
         assert not Operator(cluster).wait_until_healthy()["problems"]
 
 
+@pytest.mark.lengthy
 def test_a_theft_while_a_member_is_down(tmp_path):
     with ManagedCluster(3) as cluster:
         a, b, c = cluster.members

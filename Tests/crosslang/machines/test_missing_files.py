@@ -34,6 +34,7 @@ def wait_until_writes_fail(member: Member) -> None:
 
 @pytest.mark.parametrize("pattern", [
     "member", *(pytest.param(pattern, marks=pytest.mark.exhaustive) for pattern in ("member/log/*.log", "member/db/store.mdb"))])
+@pytest.mark.lengthy
 def test_a_snapshot_rescues_the_data_of_deleted_files(tmp_path, pattern):
     with Member("martlet") as member:
         operator = Operator(member)

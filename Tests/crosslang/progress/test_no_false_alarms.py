@@ -31,6 +31,7 @@ def put(member) -> None:
     etcdctl(member, "put", "k", "v")
 
 
+@pytest.mark.lengthy
 def test_a_short_hang_and_a_pause(api, sync_program):
     """With this election timeout, a member may be behind for eight seconds. The time in which it is paused does not count."""
     cluster = Cluster("martlet", flags=[STEADY])

@@ -32,6 +32,7 @@ def go_worker(tmp_path_factory):
 @pytest.mark.parametrize(("fault", "role"), [
     pytest.param(fault, role, marks=[pytest.mark.slow] if (fault, role) == IN_GATE else [])
     for fault in FAULTS for role in ("leader", "follower")])
+@pytest.mark.lengthy
 def test_clients_proceed_and_status_names_the_cause(api, sync_program, go_worker, fault, role):
     with Site("martlet", api, sync_program) as site:
         victim, operator = site.with_role(role), Operator(site)

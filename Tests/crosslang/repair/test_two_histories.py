@@ -65,6 +65,7 @@ def resync(member: Member):
     return carry_out
 
 
+@pytest.mark.lengthy
 def test_keep_the_history_of_the_leader(tmp_path):
     """The leader's log is shorter than the member's."""
     with Cluster("martlet", flags=list(FLAGS)) as cluster:

@@ -66,6 +66,7 @@ def check(workers: list[Worker], history: History) -> None:
 
 
 @pytest.mark.parametrize(("kind", "surroundings", "offset"), cases())
+@pytest.mark.lengthy
 def test_guarantees_hold_during_faults(api, tmp_path, kind, surroundings, offset):
     seed = make_seed() + offset
     print(f"seed {seed}, reports in {tmp_path}")
