@@ -194,4 +194,34 @@ import Testing
     reader.end()
     #expect(!directory.names.contains("copy"))
   }
+
+  /// The owner of borrowed keys is the old key index. The memory may not hold it beside the new one.
+  @Test func anInstallReleasesTheKeysThatAQueuedFlushHasBorrowed() throws {
+    final class Owner {}
+
+    let directory = TemporaryDirectory()
+    let source = TieredStorage(over: try LMDBStorage(path: directory.file("source")))
+    try source.flush([("applied", [1])])
+    copyFile(directory.file("source"), to: directory.file("copy"))
+
+    let store = TieredStorage(over: try LMDBStorage(path: directory.file("db")))
+    let key: StaticString = "key"
+    weak var borrowed: Owner?
+    do {
+      let owner = Owner()
+      borrowed = owner
+      let run = TombstoneRun(from: at(2), capacity: 1, owner: owner)
+      run.append(key: UnsafeRawBufferPointer(start: key.utf8Start, count: key.utf8CodeUnitCount))
+      store.append(run)
+    }
+    let queued = try #require(store.seal(metadata: [("applied", [2])]))
+    #expect(borrowed != nil)
+    try store.install(from: directory.file("copy")) { replace in
+      replace()
+      #expect(borrowed == nil)
+    }
+    try queued.run()
+    store.finish(queued)
+    #expect(try store.metadata("applied") == [1])
+  }
 }

@@ -7,9 +7,9 @@ import Synchronization
 /// order of the seals. The storage must outlive its jobs.
 package final class FlushJob: @unchecked Sendable {
   // Safe to share: only the flusher changes fields. It changes `deletions` under the storage's lock, because
-  // other threads count them.
+  // other threads count them. An install clears `table` while it holds both of the storage's locks.
   private unowned let storage: TieredStorage
-  /// Nil without revisions, and once the job is finished.
+  /// Nil without revisions, and once the job is finished or void.
   var table: Memtable?
   package let metadata: MetadataChanges
   /// The size of the revisions in bytes.

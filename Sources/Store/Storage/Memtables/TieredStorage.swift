@@ -276,6 +276,8 @@ package final class TieredStorage: @unchecked Sendable {
     lastAppended = nil
     shared.withLock { shared in
       shared.list = TableList([fresh])
+      // The flusher keeps its void jobs for a while. Their tombstones would retain the whole old key index meanwhile.
+      for job in shared.jobs { job.table = nil }
       shared.jobs = []
       shared.unsealed = []
       shared.ready = []
