@@ -13,7 +13,7 @@ package final class Store: @unchecked Sendable {
 
   let storage: TieredStorage
   /// Guarded by `lock`: an installed snapshot brings its own.
-  var index: KeyIndex
+  package internal(set) var index: KeyIndex
   /// Guarded by `lock`, like the index that it belongs to.
   var space: SpaceLedger
   /// Guarded by `lock`, and replaced like the index.
@@ -60,6 +60,8 @@ package final class Store: @unchecked Sendable {
   var hasEventGap = false
   /// A deletion whose tombstones would take more of the memtable borrows their keys from the index. The simulator lowers it.
   package var copiedTombstoneBytesMax: Int = Store.copiedTombstoneBytesMax
+  /// Shared by all runs of tombstones that have borrowed keys from the current index.
+  var keyLoan: KeyLoan?
   var tombstoneScratch = ByteWriter(capacity: 64)
 
   /// The compaction whose revisions have all been removed; written by the flush thread.

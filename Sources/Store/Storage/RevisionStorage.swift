@@ -303,7 +303,7 @@ package struct RevisionBatch {
     guard let revisions else { return }
     let first: ChangeRevision = revisions.first
     var nextSkipped: Int = skipped.partitionPoint { $0 >= first }
-    try revisions.table.forEach(from: revisions.start, to: revisions.end) {
+    let hadKeys: Bool = try revisions.table.forEach(from: revisions.start, to: revisions.end) {
       revision,
       value throws(Failure) in
       while nextSkipped < skipped.count, skipped[nextSkipped] < revision { nextSkipped += 1 }
@@ -311,5 +311,6 @@ package struct RevisionBatch {
       try body(revision, value)
       return true
     }
+    precondition(hadKeys, "a flush of tombstones whose keys an install has freed")
   }
 }

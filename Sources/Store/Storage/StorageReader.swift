@@ -160,7 +160,7 @@ package final class StorageReader {
     }
     guard goOn || stopped else { return }
     for table in tables {
-      guard table.scan(from: first, through: last, visit) else { return }
+      guard try table.scan(from: first, through: last, visit) else { return }
     }
   }
 

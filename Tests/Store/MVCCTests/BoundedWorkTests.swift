@@ -161,4 +161,35 @@ struct BoundedWorkTests {
     #expect(try target.range(Self.all) == source.range(Self.all))
     #expect(target.store.stateHash == source.store.stateHash && target.store.findFault() == nil)
   }
+
+  /// The memory may not suffice for two indexes. The hash is interrupted before, within or at the end of the tombstones.
+  @Test(arguments: [1, 450, 600], [false, true])
+  func aReadInProgressDoesNotRetainTheOldIndex(visitCount: Int, isFlushed: Bool) throws {
+    let source = try store(of: 100)
+    let target = try store(of: 300)
+    try target.delete("k", "l")
+    target.disk.setContent(source.disk.content(at: "db"), at: "copy")
+    weak var old: KeyIndex?
+    old = target.store.index
+    var visits = 0
+    let hash = try target.store.hashKV(revision: Revision(0), reader: target.store.makeReader()) {
+      visits += 1
+      guard visits == visitCount else { return false }
+      #expect(throws: Never.self) {
+        if isFlushed { try target.flush() }
+        try target.store.install(nil, from: "copy") {}
+      }
+      #expect(old == nil)
+      return false
+    }
+    #expect(visits > visitCount)
+    #expect(try hash == source.store.hashKV(revision: Revision(0), reader: source.reader))
+    // Later deletions borrow from the new index.
+    try source.delete("k", "l")
+    try target.delete("k", "l")
+    try target.flush()
+    #expect(
+      try target.store.hash(reader: target.reader) == source.store.hash(reader: source.reader)
+    )
+  }
 }

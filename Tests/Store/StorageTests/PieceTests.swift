@@ -67,7 +67,7 @@ struct PieceTests {
     store.append(ChangeRevision(main: 11, sub: 0), put(11))
     let keys = Keys()
     let first = ChangeRevision(main: deletion, sub: 0)
-    let run = TombstoneRun(from: first, capacity: keyCount, owner: keys)
+    let run = TombstoneRun(from: first, capacity: keyCount, loan: KeyLoan(from: keys), pin: keys)
     for number in 0..<keyCount {
       keys.memory.storeBytes(of: number, toByteOffset: 8 * number, as: Int.self)
       let key = UnsafeRawBufferPointer(rebasing: keys.memory[8 * number..<8 * number + 8])

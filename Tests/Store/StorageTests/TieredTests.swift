@@ -195,8 +195,7 @@ import Testing
     #expect(!directory.names.contains("copy"))
   }
 
-  /// The owner of borrowed keys is the old key index. The memory may not hold it beside the new one.
-  @Test func anInstallReleasesTheKeysThatAQueuedFlushHasBorrowed() throws {
+  @Test func anInstallReleasesTheMemtableOfAQueuedFlush() throws {
     final class Owner {}
 
     let directory = TemporaryDirectory()
@@ -210,7 +209,7 @@ import Testing
     do {
       let owner = Owner()
       borrowed = owner
-      let run = TombstoneRun(from: at(2), capacity: 1, owner: owner)
+      let run = TombstoneRun(from: at(2), capacity: 1, loan: KeyLoan(from: owner), pin: owner)
       run.append(key: UnsafeRawBufferPointer(start: key.utf8Start, count: key.utf8CodeUnitCount))
       store.append(run)
     }

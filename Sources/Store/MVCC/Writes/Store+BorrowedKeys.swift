@@ -4,16 +4,13 @@ import Synchronization
 
 /// Keeps the keys of a run of tombstones in place in the index.
 ///
-/// Only a compaction beyond a tombstone frees its key, and the pin holds that up. An install replaces the index, which therefore
-/// has to be retained.
-private final class BorrowedKeys {
-  private let index: KeyIndex
+/// Only a compaction beyond a tombstone frees its key, and the pin holds that up.
+private final class BorrowedKeysPin {
   private let pins: PinTable
   private let slot: Int
 
   /// The store's lock must be held.
-  init(deletedAt revision: Int64, in index: KeyIndex, _ pins: PinTable) {
-    self.index = index
+  init(deletedAt revision: Int64, _ pins: PinTable) {
     self.pins = pins
     slot = pins.pin(revision)
   }
@@ -38,10 +35,13 @@ extension Store {
     defer { change.deletionsLeft -= 1 }
     let expectedBytes: Int = change.deletionsLeft * (key.count + Self.tombstoneOverheadBytes)
     if change.run == nil, expectedBytes > copiedTombstoneBytesMax {
+      let loan: KeyLoan = keyLoan ?? KeyLoan(from: index)
+      keyLoan = loan
       change.run = TombstoneRun(
         from: change.nextRevision,
         capacity: change.deletionsLeft,
-        owner: BorrowedKeys(deletedAt: change.main, in: index, pins)
+        loan: loan,
+        pin: BorrowedKeysPin(deletedAt: change.main, pins)
       )
     }
     guard let run = change.run else { return nil }

@@ -30,6 +30,7 @@ extension Store {
       // generation.
       generation.add(1, ordering: .sequentiallyConsistent)
       replace()
+      keyLoan.take()?.end()
       hidden()
       do throws(StorageError) {
         if let content { adopt(content) } else { adopt(try readContentInPlaceOfIndex()) }

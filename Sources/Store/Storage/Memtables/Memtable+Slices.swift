@@ -51,45 +51,47 @@ extension Memtable {
   }
 
   /// Visits the revisions from `start` up to `end`, until `visit` returns false. A value is valid during the call.
+  ///
+  /// Returns false if it has met a run whose keys an install has freed.
   @inline(__always)
   func forEach<Failure: Error>(
     from start: Position,
     to end: Position,
     _ visit: (ChangeRevision, RevisionValue) throws(Failure) -> Bool
-  ) throws(Failure) {
+  ) throws(Failure) -> Bool {
     var scratch = ByteWriter()
     for index in start.index..<(end.offset > 0 ? end.index + 1 : end.index) {
       let entry = entry(at: index)
       guard let run = entry.run else {
-        guard try visit(entry.revision, entry.value) else { return }
+        guard try visit(entry.revision, entry.value) else { return true }
         continue
       }
       let firstOffset = index == start.index ? start.offset : 0
       let endOffset = index == end.index ? end.offset : run.count
       for offset in firstOffset..<endOffset {
-        guard try visit(run.revision(at: offset), run.value(at: offset, in: &scratch)) else {
-          return
-        }
+        guard let value = run.value(at: offset, in: &scratch) else { return false }
+        guard try visit(run.revision(at: offset), value) else { return true }
       }
     }
+    return true
   }
 
   /// Visits the revisions published at this moment, from `first` to `last`, both included. Returns false when
-  /// the visitor stopped.
+  /// the visitor stopped. Throws `cancelled` if an install has freed the keys of a run.
   func scan(
     from first: ChangeRevision,
     through last: ChangeRevision,
     _ visit: RevisionVisitor
-  ) -> Bool {
+  ) throws(StorageError) -> Bool {
     let count = self.count
     var isStopped = false
-    forEach(from: position(from: first, count: count), to: Position(index: count)) {
-      revision,
-      value in
+    let start: Position = position(from: first, count: count)
+    let hadKeys: Bool = forEach(from: start, to: Position(index: count)) { revision, value in
       guard revision <= last else { return false }
       isStopped = !visit(revision, value.tombstone, value.bytes)
       return !isStopped
     }
+    guard hadKeys else { throw .cancelled }
     return !isStopped
   }
 }

@@ -244,7 +244,7 @@ package final class TieredStorage: @unchecked Sendable {
   /// readers see either the old or the new state and no mixture.
   ///
   /// Jobs that are not finished become void, and waiting deletions are forgotten. A reader in use keeps what
-  /// it has pinned, but a revision of the old state that it has not looked up yet may be gone.
+  /// it has pinned, but a revision of the old state that it has not looked up yet may be gone, and its scans may fail.
   package func install(
     from path: String,
     exclusively: (_ replace: () -> Void) -> Void
@@ -276,7 +276,7 @@ package final class TieredStorage: @unchecked Sendable {
     lastAppended = nil
     shared.withLock { shared in
       shared.list = TableList([fresh])
-      // The flusher keeps its void jobs for a while. Their tombstones would retain the whole old key index meanwhile.
+      // The flusher keeps its void jobs for a while, and the new state needs the memory of their tables.
       for job in shared.jobs { job.table = nil }
       shared.jobs = []
       shared.unsealed = []

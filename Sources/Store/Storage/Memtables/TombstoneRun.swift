@@ -6,8 +6,9 @@ package import MartletBase
 /// Once it is in a memtable, it does not change, and any thread may read it.
 package final class TombstoneRun {
   package let first: ChangeRevision
-  /// Keeps the keys in place for as long as the run exists.
-  private let owner: AnyObject
+  private let loan: KeyLoan
+  /// Keeps the owner from freeing single keys for as long as the run exists.
+  private let pin: AnyObject
   // Two arrays, because a pair of these would be padded to 16 bytes.
   private var starts: [UnsafeRawPointer?] = []
   private var lengths: [UInt32] = []
@@ -17,9 +18,10 @@ package final class TombstoneRun {
   /// The field of `mvccpb.KeyValue` that is the only one of a tombstone.
   private static let keyField: Int = 1
 
-  package init(from first: ChangeRevision, capacity: Int, owner: AnyObject) {
+  package init(from first: ChangeRevision, capacity: Int, loan: KeyLoan, pin: AnyObject) {
     self.first = first
-    self.owner = owner
+    self.loan = loan
+    self.pin = pin
     starts.reserveCapacity(capacity)
     lengths.reserveCapacity(capacity)
   }
@@ -48,11 +50,11 @@ package final class TombstoneRun {
     Self.encodedBytes(ofKey: Int(lengths[offset]))
   }
 
-  /// The tombstone at `offset`, which is valid until `scratch` changes.
-  func value(at offset: Int, in scratch: inout ByteWriter) -> RevisionValue {
+  /// The tombstone at `offset`, which is valid until `scratch` changes. Nil once the loan of the keys has ended.
+  func value(at offset: Int, in scratch: inout ByteWriter) -> RevisionValue? {
     let key = UnsafeRawBufferPointer(start: starts[offset], count: Int(lengths[offset]))
     scratch.removeAll()
-    scratch.append(field: Self.keyField, content: key)
+    guard loan.withKeys({ scratch.append(field: Self.keyField, content: key) }) else { return nil }
     return RevisionValue(bytes: scratch.bytes, tombstone: true)
   }
 
