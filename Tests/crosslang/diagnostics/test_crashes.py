@@ -75,6 +75,14 @@ def test_a_stack_overflow_is_reported(tmp_path):
     assert done.stderr.count("  deep+0x") == 48
 
 
+def test_a_low_limit_for_the_stack_does_not_crash_a_member():
+    member = Member("martlet")
+    member.command = lambda: ["prlimit", f"--stack={128 << 10}", *Member.command(member)]
+    with member:
+        etcdctl(member, "put", "key", "value")
+        assert etcdctl(member, "get", "key").stdout == "key\nvalue\n"
+
+
 @pytest.mark.exhaustive
 @pytest.mark.packaging
 def test_a_crash_of_the_static_program_is_traced_with_the_files_of_the_release(release, unpacked, tmp_path):

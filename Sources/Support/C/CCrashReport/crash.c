@@ -20,6 +20,8 @@ enum {
     FRAMES_MAX = 48,
     BUILD_ID_BYTES_MAX = 32,
     HANDLER_STACK_BYTES = 64 << 10,
+    // What glibc gives a thread if the stack is unlimited.
+    THREAD_STACK_BYTES_MIN = 2 << 20,
     // For an output that is full, and for one that hangs.
     OUTPUT_WAIT_MILLISECONDS = 20,
     REPORT_SECONDS_MAX = 1,
@@ -132,7 +134,20 @@ static int add_file(struct dl_phdr_info *file, size_t size, void *program) {
     return ++file_count == FILES_MAX;
 }
 
+// The default size follows `ulimit -s`, of which the handler's part may leave too little.
+static void enlarge_thread_stacks(void) {
+    pthread_attr_t defaults;
+    if (pthread_getattr_default_np(&defaults) != 0) return;
+    size_t stack_bytes;
+    if (pthread_attr_getstacksize(&defaults, &stack_bytes) == 0 && stack_bytes < THREAD_STACK_BYTES_MIN) {
+        pthread_attr_setstacksize(&defaults, THREAD_STACK_BYTES_MIN);
+        pthread_setattr_default_np(&defaults);
+    }
+    pthread_attr_destroy(&defaults);
+}
+
 void martlet_report_crashes(const char *program, const char *version) {
+    enlarge_thread_stacks();
     static char stack[HANDLER_STACK_BYTES];
     sigaltstack(&(stack_t){.ss_sp = stack, .ss_size = sizeof stack}, NULL);
     dl_iterate_phdr(add_file, strdup(program));
