@@ -87,6 +87,39 @@ struct StoreInstallTests {
     #expect(reads.load(ordering: .relaxed) > 0)
   }
 
+  /// Clients repeat a request after a timeout, but not after a compaction.
+  @Test func aRangeThatAnInstallInterruptsDoesNotCountAsCompacted() throws {
+    let source = try Source()
+    try source.advance(0)
+    let target = try StoreHarness()
+    let store: Store = target.store
+    try source.install(in: store, target.disk)
+    let request = Pb.RangeRequest(key: [0], rangeEnd: [0], revision: store.currentRevision.rawValue)
+    nonisolated(unsafe) let view: Pb.RangeRequest.View = try target.view(request)
+    let isDone = Atomic<Bool>(false)
+    let errors = Mutex<[StoreError]>([])
+    let group = DispatchGroup()
+    group.enter()
+    Thread.detachNewThread {
+      defer { group.leave() }
+      let reader = store.makeReader()
+      while !isDone.load(ordering: .acquiring) {
+        do throws(StoreError) {
+          _ = try store.pieces(of: view, header: StoreHarness.header, reader: reader)
+        } catch {
+          errors.withLock { $0.append(error) }
+        }
+      }
+    }
+    do {
+      defer { isDone.store(true, ordering: .releasing) }
+      while errors.withLock({ $0.isEmpty }) { try source.install(in: store, target.disk) }
+    }
+    group.wait()
+    withExtendedLifetime(target) {}
+    #expect(errors.withLock { $0.allSatisfy { $0 == .unreadable } })
+  }
+
   /// Reads all keys and returns what is wrong. As keys are written in order, their values may only
   /// fall from key to key, by one in all.
   private static func range(_ store: Store, _ reader: StoreReader, _ last: inout Int64) -> String? {

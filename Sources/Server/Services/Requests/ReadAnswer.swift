@@ -142,9 +142,9 @@ final class ReadAnswer: ResponseSource, @unchecked Sendable {
         stage = .made(pieces)
       }
     } catch {
-      // The newest revision can only be compacted if a snapshot has replaced the store's content meanwhile,
-      // or the pin was revoked. Nothing has been sent, so the range begins again.
-      guard error == .compacted, view.revision <= 0 else { throw error }
+      // Nothing has been sent, so the range begins again after a snapshot's install. So does one at the newest revision whose
+      // pin was revoked.
+      guard draft.isInterrupted || (error == .compacted && view.revision <= 0) else { throw error }
       stage = .asked(request)
     }
   }

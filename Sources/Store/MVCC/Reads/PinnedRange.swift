@@ -37,6 +37,7 @@ final class PinnedRange {
   var revision: Int64 { pinned.current }
   private var wanted: Int64 { pinned.wanted }
   var isRevoked: Bool { pinned.isRevoked }
+  var isInterrupted: Bool { pinned.isInterrupted }
 
   /// A range at the revision of now, which it pins. Throws `.compacted` or `.futureRevision`.
   convenience init(_ request: Etcdserverpb.RangeRequest.View, store: Store) throws(StoreError) {

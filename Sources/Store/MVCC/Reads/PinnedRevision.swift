@@ -41,8 +41,11 @@ final class PinnedRevision {
   /// Whether a compaction has stopped waiting for this read.
   var isRevoked: Bool { pin?.isRevoked ?? false }
 
-  /// Runs `body` with a context for reading. Throws `.compacted` when the pin was revoked, when a snapshot was installed
-  /// that does not know the revision any more, or while `body` ran, half of whose work is done.
+  /// Whether a snapshot was installed since the last step began.
+  var isInterrupted: Bool { !store.isUnchanged(since: generation) }
+
+  /// Runs `body` with a context for reading. Throws `.compacted` when the pin was revoked, or when a snapshot was installed
+  /// that does not know the revision any more. Throws `.unreadable` when one was installed while `body` ran, half of whose work is done.
   func withContext<Result>(
     _ reader: StoreReader,
     _ body: (ReadContext) throws(StoreError) -> Result
@@ -65,12 +68,12 @@ final class PinnedRevision {
         )
       )
     }
-    guard let result else { throw .compacted }
+    guard let result else { throw .unreadable }
     return result
   }
 
   private func followInstall() throws(StoreError) {
-    if store.isUnchanged(since: generation) { return }
+    guard isInterrupted else { return }
     store.lock.lockForReading()
     defer { store.lock.unlock() }
     guard wanted >= store.compacted else { throw .compacted }

@@ -34,7 +34,7 @@ package final class RangeCursor {
   /// Appends the next RangeStreamResponse. Returns whether another one follows.
   ///
   /// A message takes as many pairs as fit `bytesMax`, and at least one. Header, count and more come
-  /// in the last one. Throws `.compacted` or `.corrupt` with nothing written.
+  /// in the last one. Throws as `ResponsePieces.next` does, with nothing written.
   package func next(
     bytesMax: Int,
     reader: StoreReader,

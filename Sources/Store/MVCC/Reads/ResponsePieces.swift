@@ -34,8 +34,7 @@ package final class ResponsePieces: @unchecked Sendable {
   }
 
   /// Appends about `bytesMax` further bytes of the response, and returns whether more follow. A piece
-  /// may end within a value. Throws `.corrupt`, or `.compacted` when the pin was revoked or a snapshot was installed that
-  /// does not know the revision any more, with the response unfinished.
+  /// may end within a value. Throws `.corrupt`, or as `PinnedRevision.withContext` does, with the response unfinished.
   package func next(
     bytesMax: Int,
     reader: StoreReader,
@@ -79,6 +78,9 @@ package final class RangeDraft {
     range = try PinnedRange(request, store: store)
     response.append { [range] in header.write(revision: Revision(range.revision), into: &$0) }
   }
+
+  /// Whether a snapshot was installed since the last step began.
+  package var isInterrupted: Bool { range.isInterrupted }
 
   /// Measures about `keysMax` further keys. Returns the response after the last ones, nil before.
   /// Throws as `ResponsePieces.next` does.
