@@ -2,7 +2,7 @@ package import MartletBase
 
 /// How much of a member's memory its keys, their history and its leases may take.
 package struct MemoryAllowance: Equatable, Sendable {
-  /// For the data and for the work on it, which is either unflushed writes or one deletion of all keys.
+  /// For the data and for the work on it, which is unflushed writes, one deletion of all keys, or the receipt of a snapshot.
   private let bytes: Int
   private let unflushedBytes: Int
   /// By how much the data may exceed its limit until a compaction has freed memory.

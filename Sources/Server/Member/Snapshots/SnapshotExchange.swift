@@ -34,6 +34,7 @@ final class SnapshotExchange: Sendable {
       logger: logger,
       synced: { metrics.snapshotFileSyncs.recordNanoseconds($0) },
       lacksRoom: lacksRoom,
+      flush: { _ = await mailbox.ask(ifStopped: .failure(.stopped)) { .flushAll($0) } },
       offer: { snapshot, message in
         await mailbox.ask(ifStopped: false) { .snapshot(snapshot, message, $0) }
       }

@@ -26,6 +26,9 @@ package final class SnapshotImporter: Sendable {
   let offer: Offer
   /// Called when a snapshot does not fit on the disk.
   let lacksRoom: @Sendable () -> Void
+  /// Returns once the member's own store has flushed what it has applied, or has failed to.
+  let flush: @Sendable () async -> Void
+  private let hasFreeMemory: @Sendable () -> Bool
   /// The system calls that bring the received stores to the disk.
   let disk: DiskCalls
   /// The work of the thread that builds the stores, because neither an event loop nor the cooperative pool
@@ -45,6 +48,8 @@ package final class SnapshotImporter: Sendable {
     disk: DiskCalls = DiskCalls(),
     synced: @escaping @Sendable (Int64) -> Void = { _ in },
     lacksRoom: @escaping @Sendable () -> Void = {},
+    flush: @escaping @Sendable () async -> Void = {},
+    hasFreeMemory: @escaping @Sendable () -> Bool = { FreeMemory.allowsSecondIndex },
     offer: @escaping Offer
   ) throws {
     self.storage = storage
@@ -54,6 +59,8 @@ package final class SnapshotImporter: Sendable {
     self.logger = logger
     self.synced = synced
     self.lacksRoom = lacksRoom
+    self.flush = flush
+    self.hasFreeMemory = hasFreeMemory
     self.offer = offer
     let mailbox = mailbox
     thread = try WorkerThread(name: "martlet-intake") {
@@ -98,6 +105,21 @@ package final class SnapshotImporter: Sendable {
     let free = Int(clamping: status.f_bavail).multipliedReportingOverflow(by: Int(status.f_frsize))
     let needed = bytes.addingReportingOverflow(Self.freeBytesMin)
     return free.overflow || (!needed.overflow && free.partialValue >= needed.partialValue)
+  }
+
+  /// Whether the snapshot's key index may grow beside the member's own.
+  fileprivate var hasMemory: Bool {
+    // The installation of the previous snapshot may have freed the old index, and be about to read the new one.
+    !storage.hasWaitingInstall && hasFreeMemory()
+  }
+
+  /// A full member has one reserve for its unflushed writes, the tombstones of a large deletion, or the buffers of a snapshot.
+  /// This empties it, if the memory is short.
+  fileprivate func freeReserve() async throws {
+    guard try await onThread({ !self.hasMemory }) else { return }
+    await flush()
+    // The intake's thread uses another heap than those that have freed the memory.
+    try await onThread { Heap.shrink() }
   }
 
   fileprivate func isDone() {
@@ -150,6 +172,7 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
   /// The size of the revisions so far, after decompression.
   private var contentBytes = 0
   private var digest = SnapshotDigest()
+  private let hasBegun = Atomic<Bool>(false)
   private let hasEnded = Atomic<Bool>(false)
 
   /// How much larger than announced the content may be, in bytes. The file may have twice the size of the
@@ -172,6 +195,7 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
 
   func receive(_ data: [UInt8]) async throws {
     do {
+      if !hasBegun.exchange(true, ordering: .relaxed) { try await intake.freeReserve() }
       try await intake.onThread { try self.take(data) }
     } catch {
       refuse(error)
@@ -284,8 +308,7 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
       at: path,
       announced: metadata,
       clusterID: intake.clusterID,
-      // The installation of the previous snapshot may have freed the old index, and be about to read the new one.
-      hasMemory: { [intake] in !intake.storage.hasWaitingInstall && FreeMemory.allowsSecondIndex }
+      hasMemory: { [intake] in intake.hasMemory }
     )
     self.file = file
     self.builder = builder

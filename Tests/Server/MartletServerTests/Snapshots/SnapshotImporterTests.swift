@@ -168,6 +168,31 @@ struct SnapshotImporterTests {
     return names.subtracting([".", "..", "db", "db.owner"])
   }
 
+  @Test("with little memory, the own store is flushed first", arguments: [false, true])
+  func flushesFirst(hasMemory: Bool) async throws {
+    let folder = try TemporaryFolder()
+    let transfer = try Transfer(in: folder.path)
+    defer { transfer.close() }
+    let namesAtFlushes = Mutex<[Set<String>]>([])
+    let intake = try SnapshotImporter(
+      storage: transfer.target,
+      directory: "\(transfer.path)/target",
+      clusterID: transfer.members.clusterID,
+      logger: TestMember.silentLogger,
+      flush: { namesAtFlushes.withLock { $0.append(transfer.targetNames) } },
+      hasFreeMemory: { hasMemory },
+      offer: { _, _ in true }
+    )
+    defer { intake.stop() }
+    let receiver = try #require(
+      intake.makeReceiver(transfer.message, bytesMax: UInt64(transfer.bytesMax))
+    )
+    for part in transfer.parts { try await receiver.receive(part) }
+    #expect(!transfer.targetNames.isEmpty)
+    try await receiver.finish(sha256: transfer.sha256)
+    #expect(namesAtFlushes.withLock { $0 } == (hasMemory ? [] : [[]]))
+  }
+
   @Test("a sound snapshot is offered, and installs")
   func sound() async throws {
     let folder = try TemporaryFolder()
