@@ -113,7 +113,9 @@ struct StoreInstallTests {
     }
     do {
       defer { isDone.store(true, ordering: .releasing) }
-      while errors.withLock({ $0.isEmpty }) { try source.install(in: store, target.disk) }
+      for _ in 0..<1000 where errors.withLock({ $0.isEmpty }) {
+        try source.install(in: store, target.disk)
+      }
     }
     group.wait()
     withExtendedLifetime(target) {}
