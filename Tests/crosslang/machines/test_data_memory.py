@@ -259,9 +259,9 @@ def test_the_removal_of_a_full_member_ends_its_alarm(api):  # noqa: F811
 
 
 @pytest.mark.parametrize(("limits", "key_bytes", "live_mebibytes", "watcher_count"), [
-    pytest.param([128], 48, 75, 2, marks=pytest.mark.exhaustive),
-    pytest.param([256] * 3, 48, 170, 20, marks=pytest.mark.long),
-    pytest.param([256] * 3, 1000, 180, 20, marks=pytest.mark.long),
+    pytest.param([128], 48, 71, 2, marks=pytest.mark.exhaustive),
+    pytest.param([256] * 3, 48, 166, 20, marks=pytest.mark.long),
+    pytest.param([256] * 3, 1000, 176, 20, marks=pytest.mark.long),
     pytest.param([512], 48, 360, 1, marks=pytest.mark.long),
     pytest.param([1024], 48, 750, 1, marks=pytest.mark.long),
 ])

@@ -12,6 +12,8 @@ package struct MemoryAllowance: Equatable, Sendable {
   private static let processBytes: Int = 24 << 20
   /// The entries of the log in memory, and other buffers that shrink with the budget.
   private static let bufferBytes: Int = 128 << 20
+  /// The first parts of a snapshot, which a leader sends while this member may still be busy with a deletion.
+  private static let snapshotPartsBytes: Int = 4 << 20
   /// What a deletion needs for each key until it is flushed.
   private static let deletionBytesPerKey: Int = 16
 
@@ -26,7 +28,8 @@ package struct MemoryAllowance: Equatable, Sendable {
     guard let limit = budget.limitBytes, limit > 0 else { return nil }
     // The memtables, and the pages that LMDB keeps from its largest transaction.
     let unflushedBytes: Int = 2 * ReplicaConfiguration.storageBacklogBytesMax(for: budget)
-    let otherBytes: Int = Self.processBytes + budget.scaled(Self.bufferBytes) + limit / 16
+    let otherBytes: Int =
+      Self.processBytes + budget.scaled(Self.bufferBytes) + Self.snapshotPartsBytes + limit / 16
     self.init(
       bytes: max(limit - otherBytes, limit / 4 + unflushedBytes),
       unflushedBytes: unflushedBytes,
