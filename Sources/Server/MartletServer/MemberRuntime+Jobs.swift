@@ -6,6 +6,7 @@ import MartletMember
 import MartletMembership
 import MartletPeer
 import MartletProto
+import MartletReplica
 import MartletServices
 import MartletTLS
 import MartletTelemetry
@@ -53,6 +54,7 @@ extension MemberRuntime {
       // The member list has this member's former URLs until it has published the current ones.
       let id = local.memberID
       let urls = source.advertiseClientURLs
+      let incarnations = local.peers.configuration.incarnations
       all.append { [status = local.status] in
         await renewer.run {
           // Learners reject most requests, and read replicas may be distant or slow.
@@ -60,6 +62,8 @@ extension MemberRuntime {
           return source.managed?.endpoints(among: listed) ?? listed
         } isRevoked: {
           status.credentials.requiresReplacement(of: $0, canRecord: status.role.mayPropose)
+        } lineage: {
+          incarnations.table.presumedLineage
         }
       }
     }

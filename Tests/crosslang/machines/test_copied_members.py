@@ -248,6 +248,19 @@ def test_a_copied_read_replica_and_a_copied_sole_voter_stop(clone):
         assert image.endpoint not in cluster.admin_config.read_text()
 
 
+def test_a_copy_leaves_the_administrators_file_alone_before_its_place_is_saved(clone):
+    with ManagedCluster(1) as cluster:
+        founder = cluster.members[0]
+        founder.stop()
+        image = clone(founder)
+        before = cluster.admin_config.read_text()
+        (image.data / "member/PLACE.tmp").mkdir()
+        image.start()
+        eventually("the failed update", lambda: "failed to update a file" in image.whole_log())
+        image.stop()
+        assert cluster.admin_config.read_text() == before
+
+
 def test_a_detached_copy_is_a_cluster_of_its_own(clone):
     with Cluster("martlet", 2) as cluster:
         original = cluster.members[1]

@@ -48,8 +48,10 @@ extension AdminFile {
     if let owner = Self.cluster(at: other) ?? comment(after: Self.clusterMark), owner != cluster {
       return true
     }
-    let lineages = [other, dataDirectory].compactMap { PlaceRecord(dataDirectory: $0)?.lineage }
-    return Set(lineages).count > 1
+    guard let ownLineage = runningLineage ?? PlaceRecord(dataDirectory: dataDirectory)?.lineage,
+      let otherLineage = PlaceRecord(dataDirectory: other)?.lineage
+    else { return false }
+    return ownLineage != otherLineage
   }
 
   /// Whether the file was written from another directory of the same member, which still exists.

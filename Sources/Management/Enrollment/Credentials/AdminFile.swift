@@ -22,6 +22,8 @@ struct AdminFile {
   let authorities: Authorities
   /// The directory of the member that writes the file.
   let dataDirectory: String
+  /// That member's lineage, if it is running. It saves a new one only some time after its start.
+  var runningLineage: UInt64?
 
   private static let user = "root"
   private static let validity = Duration.seconds(365 * 86_400)

@@ -183,10 +183,11 @@ package final class CertificateRenewer: Sendable {
   func checkFiles() { writer.post(()) }
 
   /// The background job. `memberURLs` returns the client URLs for the administrator's file, and `isRevoked` judges
-  /// its certificate.
+  /// its certificate. `lineage` returns the member's.
   package func run(
     memberURLs: @escaping @Sendable () -> [String],
-    isRevoked: @escaping @Sendable (CertificateSummary) -> Bool
+    isRevoked: @escaping @Sendable (CertificateSummary) -> Bool,
+    lineage: @escaping @Sendable () -> UInt64
   ) async {
     await concurrently {
       await BlockingWork.runJob(name: "martlet-certs", closing: self.writer) {
@@ -196,11 +197,12 @@ package final class CertificateRenewer: Sendable {
         var pause: UInt64
         repeat {
           pause = self.save() ? Self.fileCheckNanoseconds : Self.retryNanoseconds
-          self.renewAdminConfig(isRevoked)
+          self.renewAdminConfig(lineage: lineage(), isRevoked)
           let urls = memberURLs()
           guard !urls.isEmpty, urls != written else { continue }
           self.attempt("failed to update the endpoints in the administrator's file") {
-            try self.certificates.adminFile(self.authorities)?.follow(memberURLs: urls)
+            let file = try self.certificates.adminFile(self.authorities, lineage: lineage())
+            try file?.follow(memberURLs: urls)
             written = urls
           }
         } while self.writer.sleep(nanoseconds: pause)
@@ -227,9 +229,9 @@ package final class CertificateRenewer: Sendable {
     }
   }
 
-  private func renewAdminConfig(_ isRevoked: (CertificateSummary) -> Bool) {
+  private func renewAdminConfig(lineage: UInt64, _ isRevoked: (CertificateSummary) -> Bool) {
     attempt("failed to renew the administrator's certificate") {
-      let file = try certificates.adminFile(authorities)
+      let file = try certificates.adminFile(authorities, lineage: lineage)
       let found = try file?.renew(now: WallClock.seconds(), isRevoked: isRevoked)
       adminCertificate.withLock { if $0?.summary != found?.summary { $0 = found } }
       guard found?.isNew == true else { return }

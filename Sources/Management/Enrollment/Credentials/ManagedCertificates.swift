@@ -77,12 +77,13 @@ package struct ManagedCertificates: Sendable {
   }
 
   /// Reads the authorities unless they are given.
-  func adminFile(_ authorities: Authorities? = nil) throws -> AdminFile? {
+  func adminFile(_ authorities: Authorities? = nil, lineage: UInt64? = nil) throws -> AdminFile? {
     guard !settings.adminConfigFile.isEmpty else { return nil }
     return AdminFile(
       path: settings.adminConfigFile,
       authorities: try authorities ?? AuthorityFile(reading: files).authorities,
-      dataDirectory: Files.parent(of: files.directory)
+      dataDirectory: Files.parent(of: files.directory),
+      runningLineage: lineage
     )
   }
 }
