@@ -1,28 +1,40 @@
 import Glibc
+import MartletBase
+package import MartletReplica
 import MartletStorage
 import MartletThreads
 
-/// Regularly returns malloc's free memory to the system, so that a member's size follows its data instead of its past peaks.
+/// Returns malloc's free memory to the system as `HeapShrinkPolicy` says, so that a member's size follows its data instead of
+/// its past peaks.
 package struct HeapShrinker: Sendable {
-  private static let pauseNanoseconds: ClosedRange<UInt64> = 5_000_000_000...120_000_000_000
-  /// The pause as a multiple of the last run's processor time, during which other threads may have waited for a heap.
-  private static let pauseFactor: UInt64 = 1000
+  private let quota: StoreQuota
 
-  package init() {}
+  package init(quota: StoreQuota) {
+    self.quota = quota
+  }
 
   /// Runs until the task is cancelled.
   package func run() async {
     let wakeUps = Mailbox<Void>()
     await BlockingWork.runJob(name: "martlet-heap", closing: wakeUps) {
-      var pause: UInt64 = 0
-      while wakeUps.sleep(nanoseconds: max(pause, Self.pauseNanoseconds.lowerBound)) {
-        let start = Self.threadNanoseconds
+      var policy = HeapShrinkPolicy(limitBytes: MemoryBudget.process.limitBytes, now: Self.now)
+      var usage: HeapShrinkPolicy.Usage = measure()
+      while wakeUps.sleep(nanoseconds: policy.pauseNanoseconds(after: usage)) {
+        usage = measure()
+        guard policy.isDue(usage, now: Self.now) else { continue }
+        let start: UInt64 = Self.threadNanoseconds
         Heap.shrink()
-        let used = Self.threadNanoseconds - start
-        pause = min(used * Self.pauseFactor, Self.pauseNanoseconds.upperBound)
+        usage = measure()
+        policy.noteShrunk(to: usage, nanoseconds: Self.threadNanoseconds - start, now: Self.now)
       }
     }
   }
+
+  private func measure() -> HeapShrinkPolicy.Usage {
+    HeapShrinkPolicy.Usage(totalBytes: Heap.anonymousBytes, dataBytes: quota.memory.bytesReserved)
+  }
+
+  private static var now: UInt64 { MonotonicTime.now.nanoseconds }
 
   private static var threadNanoseconds: UInt64 {
     // Without the members of `timespec`, whose module depends on the order of this target's imports.

@@ -88,14 +88,7 @@ private struct FlushLoop {
   var lastCompacted = Revision(-1)
   /// When pages of the store's file were last given back to the system.
   var pagesDropped = MonotonicTime.now
-  /// The least memory that the process has held beside its keys and leases since the heap was last shrunk here.
-  var lowestOtherBytes: Int = .max
 
-  /// The heap is shrunk when that memory has grown by this much.
-  private static let otherGrowthBytesMax: Int = max(
-    4 << 20,
-    (MemoryBudget.process.limitBytes ?? .max) / 32
-  )
   /// The shortest time after which pages are given back again.
   private static let dropPagesNanoseconds: UInt64 = 10_000_000_000
 
@@ -149,18 +142,6 @@ private struct FlushLoop {
     if let outcome { report(outcome) }
     lastStep = MonotonicTime.now
     limitPins()
-    shrinkHeapIfDue()
-  }
-
-  /// A compaction frees memory in the heap of the thread that had allocated it, where the threads that add keys may not find it.
-  /// `HeapShrinker` alone would return it too late for a member whose keys fill most of the memory.
-  private mutating func shrinkHeapIfDue() {
-    let indexBytes: Int = quota.memory.bytesReserved
-    let otherBytes: Int = Heap.anonymousBytes - indexBytes
-    lowestOtherBytes = min(lowestOtherBytes, otherBytes)
-    guard otherBytes - lowestOtherBytes > Self.otherGrowthBytesMax else { return }
-    Heap.shrink()
-    lowestOtherBytes = Heap.anonymousBytes - indexBytes
   }
 
   /// Revokes the pins of responses that have delayed a compaction for too long. Each response logs its own client.
