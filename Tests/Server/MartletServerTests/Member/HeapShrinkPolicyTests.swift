@@ -8,20 +8,20 @@ struct HeapShrinkPolicyTests {
     HeapShrinkPolicy.Usage(totalBytes: total << 20, dataBytes: data << 20)
   }
 
-  /// The answers to measurements that follow each other at once, with a limit of 128 MiB.
-  private func answers(to usages: HeapShrinkPolicy.Usage...) -> [Bool] {
+  /// The policy's decisions for measurements in immediate succession, with a limit of 128 MiB.
+  private func decisions(for usages: HeapShrinkPolicy.Usage...) -> [Bool] {
     var policy = HeapShrinkPolicy(limitBytes: 128 << 20, now: 0)
     return usages.map { policy.isDue($0, now: 1) }
   }
 
   @Test func lessMayAddUpNearTheLimit() {
-    #expect(answers(to: usage(20), usage(24), usage(25)) == [false, false, true])
-    #expect(answers(to: usage(115), usage(116), usage(117)) == [false, false, true])
+    #expect(decisions(for: usage(20), usage(24), usage(25)) == [false, false, true])
+    #expect(decisions(for: usage(115), usage(116), usage(117)) == [false, false, true])
   }
 
   @Test func theGrowthOfTheDataDoesNotCount() {
-    #expect(answers(to: usage(20), usage(100, data: 80)) == [false, false])
-    #expect(answers(to: usage(100, data: 80), usage(100, data: 70)) == [false, true])
+    #expect(decisions(for: usage(20), usage(100, data: 80)) == [false, false])
+    #expect(decisions(for: usage(100, data: 80), usage(100, data: 70)) == [false, true])
   }
 
   @Test func aSlowRunPostponesTheNextOne() {
