@@ -12,6 +12,9 @@ package struct ClusterSurvey: Sendable {
 
   /// The further connections to an endpoint that may be a gateway.
   private static let reconnectionsMax = 4
+  /// The further surveys after one that has found a member without a leader, and the pause before each.
+  private static let repetitionsMax: Int = 2
+  private static let repetitionPause = Duration.milliseconds(50)
   private static let metricsTimeout = Duration.seconds(3)
 
   /// Uses the endpoints and settings of `client`. `timeout` applies to each call. Call `close` at the end.
@@ -38,6 +41,18 @@ package struct ClusterSurvey: Sendable {
 
   /// Examines all endpoints concurrently.
   package func assess() async -> Assessment {
+    var assessment: Assessment = await assessOnce()
+    // During a leadership transfer, each member has no leader for some milliseconds.
+    for _ in 0..<Self.repetitionsMax {
+      guard assessment.problems.contains(where: { $0.code == .memberLeaderless }),
+        (try? await Task.sleep(for: Self.repetitionPause)) != nil
+      else { break }
+      assessment = await assessOnce()
+    }
+    return assessment
+  }
+
+  private func assessOnce() async -> Assessment {
     let results = try? await Concurrency.map(connections, atOnce: .max) { endpoint, connection in
       let first = EndpointResult(endpoint, await Self.examine(endpoint, connection))
       return [first] + (await Self.probeBehindGateway(first, connection))

@@ -91,6 +91,15 @@ def test_a_long_deletion(api):
         assert [member.whole_log().count(WARNING) for member in cluster.members] == before
 
 
+@pytest.mark.exhaustive
+def test_leadership_transfers(api):
+    with Cluster("martlet") as cluster:
+        operator, turns = Operator(cluster), itertools.cycle(cluster.members)
+        with repeating(lambda: lead(api, cluster, next(turns)), pause=0.02):
+            verdicts = [operator.status() for _ in range(600)]
+        assert not [verdict["problems"] for verdict in verdicts if verdict["health"] != "healthy"]
+
+
 @pytest.mark.long("endurance")
 def test_full_load_with_maintenance(api, tmp_path):
     with Cluster("martlet") as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
