@@ -27,13 +27,19 @@ package struct Assessment: Sendable {
   /// In seconds since 1970.
   let now: Int64
 
-  /// `now` is in seconds since 1970.
-  package init(_ endpoints: [EndpointResult], certificate: ClientCertificate? = nil, now: Int64) {
+  /// `dueIndex` is a log index that a member had applied at an earlier survey. `now` is in seconds since 1970.
+  package init(
+    _ endpoints: [EndpointResult],
+    certificate: ClientCertificate? = nil,
+    dueIndex: UInt64 = 0,
+    now: Int64
+  ) {
     self.endpoints = endpoints
     self.certificate = certificate
     self.now = now
     var combined = ClusterView(combining: endpoints.compactMap(\.view))
     combined?.noteFailures(at: endpoints)
+    combined?.dueIndex = dueIndex
     cluster = combined
     guard let cluster else {
       assessWithoutView()

@@ -5,10 +5,15 @@ extension ClusterView {
   /// Reports are not taken at the same instant, so small differences mean nothing.
   private static let lagEntriesMax: UInt64 = 10_000
 
+  var appliedIndexMax: UInt64 { members.compactMap(\.report?.appliedIndex).max() ?? 0 }
+
+  func hasVoterWithoutReadiness(behind index: UInt64) -> Bool {
+    server == .martlet && voters.contains { $0.readiness == nil && $0.isBehind(index) }
+  }
+
   /// `subject` names the member with its role.
   func readinessProblem(with member: MemberHealth, _ subject: String) -> Problem? {
-    let newest: UInt64 = members.compactMap(\.report?.appliedIndex).max() ?? 0
-    let distance: UInt64 = member.report.map { newest - $0.appliedIndex } ?? 0
+    let distance: UInt64 = member.report.map { appliedIndexMax - $0.appliedIndex } ?? 0
     let behind: String = distance > 0 ? "it is \(distance) entries behind" : ""
     let isReady: Bool = member.readiness == .serving && member.report?.progress?.hasRead == true
     if !isReady, let problem = dialProblem(of: member, subject) { return problem }
@@ -32,6 +37,7 @@ extension ClusterView {
     case .serving where !isReady && isQuorumConfirmed:
       state = "did not complete a linearizable read in time"
     case nil where member.isEndpointClosed: state = "serves no clients at its endpoint"
+    case nil where member.isBehind(dueIndex): state = "did not apply the latest entries in time"
     default: return nil
     }
     return Problem(.memberNotReady, .warning, "\(subject) \(state)", cause: behind, [wait])
@@ -94,5 +100,10 @@ extension MemberHealth {
     case "stopping": .stopping
     default: .other
     }
+  }
+
+  /// False if there is no report.
+  fileprivate func isBehind(_ index: UInt64) -> Bool {
+    report.map { $0.appliedIndex < index } ?? false
   }
 }

@@ -73,6 +73,9 @@ package struct ClusterView: Sendable {
   /// Whether the observer has just served a linearizable read.
   package var isQuorumConfirmed = false
 
+  /// The log index that the voters of unknown readiness must have applied.
+  var dueIndex: UInt64 = 0
+
   /// The settings that are set.
   var settings: [Martletpb.Setting] = []
   var isBackupPaused = false

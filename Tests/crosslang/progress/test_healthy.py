@@ -9,6 +9,7 @@ from cluster_load import Load, check_linearizable, eventually
 from harness import STEADY, Cluster, Member, etcdctl
 from progress.failures import Site
 from support import fixtures
+from support.leadership import lead
 from support.releases import run_release
 from support.slow_sync import FaultyDisk
 from support.status import Operator
@@ -41,6 +42,26 @@ def test_wait_does_not_take_the_word_of_an_earlier_release():
         Operator(released).wait_until_healthy()
         done = Operator(released).run("martletctl status --wait 100s")
         assert done.returncode == 1 and "needs an upgraded member" in done.stderr, done
+
+
+@pytest.mark.release("0.6.0")
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("is_upgraded", [True, False])
+def test_a_stalled_member_that_an_earlier_release_describes(api, sync_program, is_upgraded):
+    """Its log counts as hung only after an election timeout, and it is only one entry behind."""
+    cluster = Cluster("martlet", flags=[STEADY])
+    released, stalled = run_release(cluster.members[0]), cluster.members[2]
+    if not is_upgraded:
+        run_release(stalled)
+    disk = FaultyDisk(stalled, sync_program)
+    with cluster:
+        lead(api, cluster, released)
+        operator = Operator(released)
+        operator.wait_until_healthy()
+        with disk.being("hung"):
+            etcdctl(released, "put", "key", "value")
+            assert operator.status()["health"] == "degraded"
+        operator.wait_until_healthy()
 
 
 @pytest.mark.parametrize("fault", ["failing", "hung"])

@@ -9,13 +9,14 @@ import subprocess
 import time
 
 import pytest
-from cluster_load import eventually
+from cluster_load import Load, eventually
 from harness import STEADY, Cluster, etcdctl, paused
 from member_tools import succeed, tool
 from support import bulk, fixtures
 from support.lagging import WARNING
 from support.leadership import lead
 from support.load_clients import repeating
+from support.releases import run_release
 from support.slow_sync import FaultyDisk
 from support.status import Operator
 
@@ -98,6 +99,20 @@ def test_leadership_transfers(api):
         with repeating(lambda: lead(api, cluster, next(turns)), pause=0.02):
             verdicts = [operator.status() for _ in range(600)]
         assert not [verdict["problems"] for verdict in verdicts if verdict["health"] != "healthy"]
+
+
+@pytest.mark.release("0.6.0")
+@pytest.mark.exhaustive
+def test_members_that_an_earlier_release_describes_under_load(api):
+    cluster = Cluster("martlet", flags=[STEADY])
+    released = run_release(cluster.members[0])
+    with cluster, Load(api, cluster.members, clients=3) as load:
+        operator = Operator(released)
+        operator.wait_until_healthy()
+        load.wait_for_progress()
+        verdicts = [operator.status() for _ in range(30)]
+        load.stop()
+    assert not [verdict["problems"] for verdict in verdicts if verdict["health"] != "healthy"]
 
 
 @pytest.mark.long("endurance")
