@@ -59,7 +59,6 @@ extension Memtable {
     to end: Position,
     _ visit: (ChangeRevision, RevisionValue) throws(Failure) -> Bool
   ) throws(Failure) -> Bool {
-    var scratch = ByteWriter()
     for index in start.index..<(end.offset > 0 ? end.index + 1 : end.index) {
       let entry = entry(at: index)
       guard let run = entry.run else {
@@ -68,9 +67,10 @@ extension Memtable {
       }
       let firstOffset = index == start.index ? start.offset : 0
       let endOffset = index == end.index ? end.offset : run.count
-      for offset in firstOffset..<endOffset {
-        guard let value = run.value(at: offset, in: &scratch) else { return false }
-        guard try visit(run.revision(at: offset), value) else { return true }
+      switch try run.forEach(at: firstOffset..<endOffset, visit) {
+      case .complete: continue
+      case .stopped: return true
+      case .loanEnded: return false
       }
     }
     return true

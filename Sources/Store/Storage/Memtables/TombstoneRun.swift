@@ -5,6 +5,12 @@ package import MartletBase
 /// A deletion of many keys thus takes 12 bytes for each until it is flushed, however long the keys are. One thread fills the run.
 /// Once it is in a memtable, it does not change, and any thread may read it.
 package final class TombstoneRun {
+  package enum VisitEnd {
+    case complete, stopped
+    /// An install has freed the keys.
+    case loanEnded
+  }
+
   package let first: ChangeRevision
   private let loan: KeyLoan
   /// Keeps the owner from freeing single keys for as long as the run exists.
@@ -17,6 +23,8 @@ package final class TombstoneRun {
 
   /// The field of `mvccpb.KeyValue` that is the only one of a tombstone.
   private static let keyField: Int = 1
+  /// All readers and the flush share the loan's lock, so they copy this much at a time. A visitor may block, and runs without it.
+  private static let batchBytes: Int = 16 << 10
 
   package init(from first: ChangeRevision, capacity: Int, loan: KeyLoan, pin: AnyObject) {
     self.first = first
@@ -50,12 +58,38 @@ package final class TombstoneRun {
     Self.encodedBytes(ofKey: Int(lengths[offset]))
   }
 
-  /// The tombstone at `offset`, which is valid until `scratch` changes. Nil once the loan of the keys has ended.
-  func value(at offset: Int, in scratch: inout ByteWriter) -> RevisionValue? {
-    let key = UnsafeRawBufferPointer(start: starts[offset], count: Int(lengths[offset]))
+  /// Visits the tombstones at `offsets` until `visit` returns false. A value is valid during the call.
+  @inline(__always)
+  package func forEach<Failure: Error>(
+    at offsets: Range<Int>,
+    _ visit: (ChangeRevision, RevisionValue) throws(Failure) -> Bool
+  ) throws(Failure) -> VisitEnd {
+    var scratch = ByteWriter()
+    var offset: Int = offsets.lowerBound
+    while offset < offsets.upperBound {
+      guard encodeBatch(of: offset..<offsets.upperBound, into: &scratch) else { return .loanEnded }
+      var rest: Slice<UnsafeRawBufferPointer> = scratch.bytes[...]
+      while !rest.isEmpty {
+        let bytes = UnsafeRawBufferPointer(rebasing: rest.prefix(encodedBytes(at: offset)))
+        let value = RevisionValue(bytes: bytes, tombstone: true)
+        guard try visit(revision(at: offset), value) else { return .stopped }
+        rest = rest.dropFirst(bytes.count)
+        offset += 1
+      }
+    }
+    return .complete
+  }
+
+  /// Replaces the content of `scratch` with the first tombstones at `offsets`. Returns false once the loan has ended.
+  private func encodeBatch(of offsets: Range<Int>, into scratch: inout ByteWriter) -> Bool {
     scratch.removeAll()
-    guard loan.withKeys({ scratch.append(field: Self.keyField, content: key) }) else { return nil }
-    return RevisionValue(bytes: scratch.bytes, tombstone: true)
+    return loan.withKeys {
+      for offset in offsets {
+        let key = UnsafeRawBufferPointer(start: starts[offset], count: Int(lengths[offset]))
+        scratch.append(field: Self.keyField, content: key)
+        if scratch.count >= Self.batchBytes { break }
+      }
+    }
   }
 
   private static func encodedBytes(ofKey count: Int) -> Int {
