@@ -54,7 +54,7 @@ package enum ProblemCode: String, CaseIterable, Sendable {
   /// - Risk: It serves only serializable reads, which are stale. Stopping another member may halt writes.
   /// - Remedy: Wait. If it does not catch up, check its disk and network.
   case memberBehind = "member-behind"
-  /// A voter is starting or stopping, or did not complete a linearizable read within two seconds.
+  /// A voter is starting or stopping, or did not complete a linearizable read within two seconds. If a release up to 0.6.0 reports on it, it did not apply the latest entries in that time.
   /// - Risk: Stopping another member may halt writes.
   /// - Remedy: Wait with `martletctl status --wait`. If it persists, check the member's log, disk and network.
   case memberNotReady = "member-not-ready"
