@@ -14,7 +14,7 @@
 #define LOCK "$s15Synchronization12_MutexHandleV9_lockSlowyys6UInt32VF"
 #define TRY_LOCK "$s15Synchronization12_MutexHandleV12_tryLockSlowSbyF"
 #define UNLOCK "$s15Synchronization12_MutexHandleV11_unlockSlowyyF"
-#define AWAIT "swift_continuation_await"
+#define DEALLOCATE "swift_task_dealloc"
 
 // The mutex is `self` of a Swift method. Its address is that of the word that the inlined paths use.
 #define METHOD __attribute__((swiftcall))
@@ -46,33 +46,13 @@ METHOD void unlock(SELF void *mutex) {
   real_unlock(mutex);
 }
 
-#define ASYNC __attribute__((swiftasynccall))
-#define CONTEXT __attribute__((swift_async_context))
-
 METHOD void *swift_task_getCurrent(void);
+METHOD void real_deallocate(void *memory) __asm__("__real_" DEALLOCATE);
+METHOD void deallocate(void *memory) __asm__("__wrap_" DEALLOCATE);
 
-// The beginning of the runtime's AsyncContext.
-struct context;
-typedef ASYNC void resume_function(CONTEXT struct context *);
-struct context {
-  struct context *parent;
-  resume_function *resume;
-};
-
-ASYNC void real_await(struct context *context) __asm__("__real_" AWAIT);
-ASYNC void await(struct context *context) __asm__("__wrap_" AWAIT);
-
-static _Thread_local resume_function *real_resume;
-
-// The thread that resumed the continuation has released the task.
-static ASYNC void acquire_and_resume(CONTEXT struct context *context) {
+// The thread that resumes a continuation releases the task. A checked continuation is awaited inside the runtime, where
+// the linker cannot wrap a call. But when an asynchronous function returns, its caller first deallocates its context.
+METHOD void deallocate(void *memory) {
   __tsan_acquire(swift_task_getCurrent());
-  return real_resume(context);
-}
-
-// The runtime calls `resume` only if the task does not suspend, and then on this thread. Otherwise it uses an earlier copy.
-ASYNC void await(struct context *context) {
-  real_resume = context->resume;
-  context->resume = acquire_and_resume;
-  return real_await(context);
+  real_deallocate(memory);
 }

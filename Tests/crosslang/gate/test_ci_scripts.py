@@ -206,21 +206,22 @@ final class Counter: @unchecked Sendable { var value = 0 }
 await Task.detached {
   let counter = Counter()
   for _ in 0..<200 {
-    await withUnsafeContinuation { (continuation: UnsafeContinuation<Void, Never>) in
+    let result: [Int] = await withUnsafeContinuation { continuation in
       Thread.detachNewThread {
         counter.value += 1
-        continuation.resume()
+        continuation.resume(returning: [1])
         if CommandLine.argc > 1 { counter.value += 1 }
       }
       usleep(1000)
     }
-    counter.value += 1
+    counter.value += result[0]
   }
 }.value
 """
 
 
-@pytest.mark.parametrize("source", [CONTENDED, EARLY_RESUMPTION], ids=["mutex", "continuation"])
+@pytest.mark.parametrize("source", [CONTENDED, EARLY_RESUMPTION, EARLY_RESUMPTION.replace("withUnsafe", "withChecked")],
+                         ids=["mutex", "continuation", "checked-continuation"])
 def test_the_sanitizer_reports_only_real_races(checkout, source):
     """With the linker flags that Tests/run passes."""
     linker = sanitizer_options(checkout / "wrappers.o")
