@@ -753,7 +753,7 @@ let package = Package(
       "Etcd/EtcdFilesTests",
       on: [
         "Base", "Crypto", "Files", "Proto", "InternalProto", "MVCC", "Log", "MemberFiles",
-        "Membership", "Replica", "EtcdFiles", "SimulatedDisks",
+        "Membership", "Replica", "EtcdFiles", "SimulatedDisks", "Auth", "Raft", "Storage",
       ]
     ),
     tests(

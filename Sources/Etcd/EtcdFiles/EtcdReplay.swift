@@ -82,11 +82,15 @@ final class EtcdReplay {
     guard try passesAlarms(operation, content), try isPermitted(operation, content, proposer) else {
       return false
     }
-    guard let request = try translation.request(operation, content, in: entry) else { return true }
-    store.beginBatch()
     do {
+      guard let request = try translation.request(operation, content, in: entry) else {
+        return true
+      }
+      store.beginBatch()
       defer { store.endBatch() }
       try request.withUnsafeBytes { try execute(operation, $0) }
+    } catch DecodeError.invalidUTF8 {
+      throw ambiguity("a request with a name or password that is not UTF-8")
     }
     if isCommitted, store.activeBytes >= Self.memtableBytesMax { try flush([]) }
     return true
@@ -206,8 +210,12 @@ final class EtcdReplay {
       try changeAlarm(try Etcdserverpb.AlarmRequest(decoding: request))
     case .authRoleGrantPermission:
       try grantPermission(request)
+    case .authRoleRevokePermission:
+      try revokePermission(request)
     default:
-      if operation.changesAuth { try? auth.apply(operation, request) }
+      guard operation.changesAuth else { return }
+      // etcd can decode requests that Martlet cannot, so a `DecodeError` is passed on.
+      do { try auth.apply(operation, request) } catch is AuthError {}
     }
   }
 
@@ -242,6 +250,17 @@ final class EtcdReplay {
     }
     if !isCommitted, ours != auth {
       throw ambiguity("an uncommitted grant of a duplicate or empty permission")
+    }
+  }
+
+  private func revokePermission(_ request: UnsafeRawBufferPointer) throws {
+    let revoke = try Etcdserverpb.AuthRoleRevokePermissionRequest(decoding: request)
+    let name = AuthName(revoke.role.utf8)
+    var ours = auth
+    try? ours.revoke(key: revoke.key, rangeEnd: revoke.rangeEnd, from: name)
+    try? auth.revokeAsEtcd(key: revoke.key, rangeEnd: revoke.rangeEnd, from: name)
+    if !isCommitted, ours != auth {
+      throw ambiguity("an uncommitted revocation of a duplicate permission")
     }
   }
 }

@@ -134,6 +134,17 @@ extension AuthState {
     put(permission, inRole: index, updating: same)
   }
 
+  /// Revokes a permission as etcd does, for entries of its log: its duplicates are removed too.
+  package mutating func revokeAsEtcd(
+    key: [UInt8],
+    rangeEnd: [UInt8],
+    from name: AuthName
+  ) throws(AuthError) {
+    try revoke(key: key, rangeEnd: rangeEnd, from: name)
+    let index = try roleIndex(name)
+    roles[index].permissions.removeAll { $0.key == key && $0.rangeEnd == rangeEnd }
+  }
+
   private func userIndex(_ name: AuthName) throws(AuthError) -> Int {
     guard let index = place(of: name, in: users, \.name).found else { throw .userNotFound }
     return index
