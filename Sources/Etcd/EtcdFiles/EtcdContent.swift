@@ -1,3 +1,4 @@
+import MartletAuth
 import MartletBase
 package import MartletBoltFile
 package import MartletInternalProto
@@ -113,14 +114,16 @@ package struct EtcdContent {
       default: break
       }
     case EtcdBucket.authUsers:
-      guard let user = try? Authpb.User(decoding: entry.value), user.name == Array(entry.key) else {
-        throw corruption(bucket, "has a user that cannot be decoded")
-      }
+      guard let record = try? EtcdNames.converting(EtcdNames.userFields, in: entry.value),
+        let user = try? Authpb.User(decoding: record),
+        user.name == AuthState.importedName(AuthName(entry.key))
+      else { throw corruption(bucket, "has a user that cannot be decoded") }
       users.append(user)
     case EtcdBucket.authRoles:
-      guard let role = try? Authpb.Role(decoding: entry.value), role.name == Array(entry.key) else {
-        throw corruption(bucket, "has a role that cannot be decoded")
-      }
+      guard let record = try? EtcdNames.converting(EtcdNames.roleFields, in: entry.value),
+        let role = try? Authpb.Role(decoding: record),
+        role.name == AuthState.importedName(AuthName(entry.key))
+      else { throw corruption(bucket, "has a role that cannot be decoded") }
       roles.append(role)
     case EtcdBucket.members:
       guard let member = EtcdMember(entry.value)?.member, member.id != .none else {

@@ -119,7 +119,10 @@ package struct EtcdLoading {
         revision: content.authRevision
       )
     } catch {
-      throw .file(path: path, reason: "users and roles are inconsistent")
+      throw .file(
+        path: path,
+        reason: "a user or role has an empty or duplicate name, or a permission of an unknown type"
+      )
     }
   }
 

@@ -82,15 +82,11 @@ final class EtcdReplay {
     guard try passesAlarms(operation, content), try isPermitted(operation, content, proposer) else {
       return false
     }
+    guard let request = try translation.request(operation, content, in: entry) else { return true }
+    store.beginBatch()
     do {
-      guard let request = try translation.request(operation, content, in: entry) else {
-        return true
-      }
-      store.beginBatch()
       defer { store.endBatch() }
       try request.withUnsafeBytes { try execute(operation, $0) }
-    } catch DecodeError.invalidUTF8 {
-      throw ambiguity("a request with a name or password that is not UTF-8")
     }
     if isCommitted, store.activeBytes >= Self.memtableBytesMax { try flush([]) }
     return true
@@ -214,7 +210,7 @@ final class EtcdReplay {
       try revokePermission(request)
     default:
       guard operation.changesAuth else { return }
-      // etcd can decode requests that Martlet cannot, so a `DecodeError` is passed on.
+      // etcd may have applied a request that Martlet cannot decode, so a `DecodeError` is passed on.
       do { try auth.apply(operation, request) } catch is AuthError {}
     }
   }

@@ -71,11 +71,18 @@ struct EtcdTranslation {
     in entry: EtcdEntry
   ) throws(DecodeError) -> [UInt8]? {
     switch operation {
-    case .leaseGrant: try leaseGrant(content)
-    case .authUserAdd, .authUserChangePassword: try hashingPassword(operation, content, entry)
+    case .leaseGrant: return try leaseGrant(content)
     case .put, .deleteRange, .txn, .compaction, .leaseRevoke, .leaseCheckpoint, .alarm:
-      Array(content)
-    default: operation.changesAuth ? Array(content) : nil
+      return Array(content)
+    default:
+      guard operation.changesAuth else { return nil }
+      let request: [UInt8] = try EtcdNames.converting(EtcdNames.fields(of: operation), in: content)
+      guard operation == .authUserAdd || operation == .authUserChangePassword else {
+        return request
+      }
+      return try request.withUnsafeBufferPointer { bytes throws(DecodeError) in
+        try hashingPassword(operation, UnsafeRawBufferPointer(bytes), entry)
+      }
     }
   }
 
@@ -98,28 +105,33 @@ struct EtcdTranslation {
     _ content: UnsafeRawBufferPointer,
     _ entry: EtcdEntry
   ) throws(DecodeError) -> [UInt8] {
-    func hash(_ password: String) -> String {
+    func hash(_ password: UnsafeRawBufferPointer) -> String {
       var digest = Digest(.sha256)
       withUnsafeBytes(of: (entry.term.rawValue, entry.index.rawValue)) { digest.add($0) }
       digest.add(content)
       let salt = Array(digest.value.prefix(Bcrypt.saltBytes))
-      let hash = Bcrypt.hash(Array(password.utf8), cost: passwordCost, salt: salt)
+      let hash = Bcrypt.hash(Array(password), cost: passwordCost, salt: salt)
       // A password with a zero byte has no hash here. The user then cannot log in with it.
       return PasswordField.text(of: hash ?? [])
     }
+    // Only the views have the bytes of a password that is not UTF-8.
+    let arena = Arena()
+    defer { withExtendedLifetime(arena) {} }
     if operation == .authUserAdd {
-      var add = try Etcdserverpb.AuthUserAddRequest(decoding: content)
+      let view = try Etcdserverpb.AuthUserAddRequest.View(decoding: content, in: arena)
+      var add = Etcdserverpb.AuthUserAddRequest(view)
       // Release 3.4 hashes an empty password too.
       guard add.options?.noPassword != true, add.hashedPassword.isEmpty else {
         return Array(content)
       }
-      add.hashedPassword = hash(add.password)
+      add.hashedPassword = hash(view.password)
       add.password = ""
       return add.encoded()
     }
-    var change = try Etcdserverpb.AuthUserChangePasswordRequest(decoding: content)
+    let view = try Etcdserverpb.AuthUserChangePasswordRequest.View(decoding: content, in: arena)
+    var change = Etcdserverpb.AuthUserChangePasswordRequest(view)
     guard !change.password.isEmpty, change.hashedPassword.isEmpty else { return Array(content) }
-    change.hashedPassword = hash(change.password)
+    change.hashedPassword = hash(view.password)
     change.password = ""
     return change.encoded()
   }

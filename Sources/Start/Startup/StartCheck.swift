@@ -122,6 +122,7 @@ package struct StartCheck {
       unchecked.append(
         "the conversion of the keys; `martletutl migrate rehearse` tries it on a snapshot"
       )
+      unchecked.append("whether the effect of etcd's latest log entries can be determined")
     case .open(let plan): warnings += facts.warnings(for: plan)
     default: break
     }

@@ -27,4 +27,13 @@ extension AuthState {
     guard !self.users.contains(where: \.name.isEmpty), !self.roles.contains(where: \.name.isEmpty)
     else { throw .malformed }
   }
+
+  /// The name that a user or role of etcd gets. Requests can name only text, so if `name` is not UTF-8, its bytes
+  /// above ASCII are percent-encoded.
+  package static func importedName(_ name: AuthName) -> AuthName {
+    guard String(validating: name, as: UTF8.self) == nil else { return name }
+    return name.flatMap { byte -> [UInt8] in
+      byte < 0x80 ? [byte] : Array("%\(String(byte, radix: 16, uppercase: true))".utf8)
+    }
+  }
 }

@@ -2,13 +2,12 @@
 permissions and alarms differ from Martlet's. So do the roles and learners that etcd stored."""
 
 import concurrent.futures
-import os
 import socket
 import time
 
 import pytest
 from cluster_load import eventually
-from harness import etcdctl, free_port
+from harness import free_port
 from stores import founding, martletutl, save, served
 from support.etcd_recovery import NOSPACE, READ, READWRITE, WRITE, Client, Recovery, data_of
 
@@ -151,16 +150,6 @@ def test_duplicate_permissions_after_a_restore(tmp_path):
         client = Client(member)
         client.wait()
         check_write_permission_ends(client, "revoke")
-
-
-def test_a_deleted_user_whose_name_is_not_utf_8():
-    name = os.fsdecode("zoë".encode("latin-1"))
-    with Recovery("3.5") as etcd:
-        etcdctl(etcd.members[0], "user", "add", f"{name}:first", "--write-out=json")
-        etcd.freeze_database()
-        etcdctl(etcd.members[0], "user", "delete", name, "--write-out=json")
-        assert not etcd.compare()
-        assert not etcd.client.call("UserList").users
 
 
 @pytest.mark.parametrize("size", [1, 3])

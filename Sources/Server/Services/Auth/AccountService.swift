@@ -60,7 +60,8 @@ final class AccountService: AuthService, @unchecked Sendable {
     afterBaseline(call) { [self] call in
       let state = loop.callers.state
       guard state.isEnabled else { return call.finish(RPCStatus(.authNotEnabled)) }
-      let user = state.user(name)
+      // Earlier releases imported names that are not UTF-8 unchanged.
+      let user = state.user(name) ?? state.user(AuthState.importedName(name))
       let shared = shared
       hashing(call) {
         let isRight = shared.passwords.matches(password, user?.passwordHash)
