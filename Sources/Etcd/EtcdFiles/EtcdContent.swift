@@ -29,6 +29,7 @@ package struct EtcdContent {
   package private(set) var authRevision: UInt64 = 0
   package private(set) var users: [Authpb.User] = []
   package private(set) var roles: [Authpb.Role] = []
+  package private(set) var names = EtcdNames()
   package private(set) var members: [Member] = []
   private(set) var removedIDs: Set<MemberID> = []
   /// Raft's configuration, which etcd writes since release 3.5.
@@ -54,17 +55,17 @@ package struct EtcdContent {
   /// Throws `MigrationError.file` for records that cannot be decoded. `path` is only used in errors.
   package init(reading file: BoltFile, path: String) throws {
     self.path = path
-    var names: [String] = []
+    var bucketNames: [String] = []
     var buckets: [(String, BoltBucket)] = []
     try file.forEachBucket { name, bucket in
       let name = String(decoding: name, as: UTF8.self)
-      names.append(name)
+      bucketNames.append(name)
       buckets.append((name, bucket))
     }
-    guard names.contains(EtcdBucket.key), names.contains(EtcdBucket.meta) else {
+    guard bucketNames.contains(EtcdBucket.key), bucketNames.contains(EtcdBucket.meta) else {
       throw MigrationError.file(
         path: path,
-        reason: "a bbolt file, but not an etcd database: its buckets are \(names.sorted())"
+        reason: "a bbolt file, but not an etcd database: its buckets are \(bucketNames.sorted())"
       )
     }
     for (name, bucket) in buckets {
@@ -114,15 +115,15 @@ package struct EtcdContent {
       default: break
       }
     case EtcdBucket.authUsers:
-      guard let record = try? EtcdNames.converting(EtcdNames.userFields, in: entry.value),
+      guard let record = try? names.add(EtcdNames.userFields, in: entry.value),
         let user = try? Authpb.User(decoding: record),
-        user.name == AuthState.importedName(AuthName(entry.key))
+        user.name == names.add(AuthName(entry.key), .user)
       else { throw corruption(bucket, "has a user that cannot be decoded") }
       users.append(user)
     case EtcdBucket.authRoles:
-      guard let record = try? EtcdNames.converting(EtcdNames.roleFields, in: entry.value),
+      guard let record = try? names.add(EtcdNames.roleFields, in: entry.value),
         let role = try? Authpb.Role(decoding: record),
-        role.name == AuthState.importedName(AuthName(entry.key))
+        role.name == names.add(AuthName(entry.key), .role)
       else { throw corruption(bucket, "has a role that cannot be decoded") }
       roles.append(role)
     case EtcdBucket.members:

@@ -34,7 +34,7 @@ struct EtcdPermissions {
     self.release = release
     self.isStrict = isStrict
     self.leases = leases
-    let user = auth.user(proposer.username)
+    let user = auth.user(AuthState.importedName(proposer.username))
     isAdministrator = user?.isRoot ?? false
     isCurrent = proposer.authRevision >= auth.revision
     // etcd sorts the empty key after all others, so a range that starts there is empty.

@@ -26,6 +26,8 @@ struct EtcdRecoveryInput {
   /// The last entry that changes authentication or alarms, and the last one that adds a learner.
   private(set) var lastRuleChange = LogIndex.zero
   private(set) var lastLearner = LogIndex.zero
+  /// The names in the database and in the entries that it lacks.
+  private(set) var names: EtcdNames
 
   var release: EtcdRelease { EtcdRelease(content.storageVersion) }
 
@@ -43,6 +45,7 @@ struct EtcdRecoveryInput {
       return (file, try EtcdContent(reading: file, path: path))
     }
     applied = LogIndex(content.consistentIndex)
+    names = content.names
     snapshot = try EtcdSnapshotFile.newest(in: snapDirectory, notAbove: applied)
     let usesDatabase: Bool = snapshot == nil && EtcdRelease(content.storageVersion) >= .minor6
     let start: LogIndex = usesDatabase ? log.segments[0].firstIndex : snapshot?.index ?? .zero
@@ -88,7 +91,12 @@ struct EtcdRecoveryInput {
     case .attributes(let id, let name, let clientURLs) where isAfterSnapshot:
       changes.append((entry.index, .attributes(id, name: name, clientURLs: clientURLs)))
     case .v2Keys where isAfterSnapshot: hasV2Entries = true
-    case .operation(let operation, let request, _): note(operation, request, at: entry.index)
+    case .operation(let operation, let request, let proposer):
+      note(operation, request, at: entry.index)
+      guard entry.index > applied else { break }
+      _ = names.add(proposer.username, .user)
+      // The replay reports a request that cannot be decoded.
+      if operation.changesAuth { _ = try? names.add(operation.nameFields, in: request) }
     default: break
     }
   }

@@ -1,4 +1,3 @@
-import MartletAuth
 import MartletBase
 import MartletInternalProto
 import MartletJSON
@@ -61,7 +60,7 @@ enum EtcdRequest {
     var scanner = WireScanner(header)
     while let field = try scanner.next() {
       switch (field.number, field.value) {
-      case (2, .content(let name)): proposer.username = AuthState.importedName(AuthName(name))
+      case (2, .content(let name)): proposer.username = Array(name)
       case (3, .varint(let number)): proposer.authRevision = number
       default: break
       }

@@ -14,6 +14,7 @@ struct EtcdState {
   /// Nil when the database is missing or empty, and the log has everything.
   let file: BoltFile?
   let content: EtcdContent
+  let names: EtcdNames
   let databasePath: String
   let databaseIndex: LogIndex
   let release: EtcdRelease
@@ -51,6 +52,7 @@ struct EtcdState {
     let input = try Self.input(in: dataDirectory, log, report)
     file = input.file
     content = input.content
+    names = input.names
     fold = input.fold
     databasePath = input.path
     databaseIndex = input.applied

@@ -148,6 +148,7 @@ package struct EtcdTakeOver {
         newClusterPeerURLs: newClusterPeerURLs,
         report
       )
+      try state.names.requireNoCollision()
       let v2 = try EtcdV2Copy(of: state, snapDirectory: "\(dataDirectory)/member/snap", report)
       let count: Int = newClusterPeerURLs == nil ? state.members.members.count : 1
       return Source(state: state, v2: v2, level: Self.level(memberCount: count))

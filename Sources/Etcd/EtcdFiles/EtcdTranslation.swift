@@ -76,7 +76,9 @@ struct EtcdTranslation {
       return Array(content)
     default:
       guard operation.changesAuth else { return nil }
-      let request: [UInt8] = try EtcdNames.converting(EtcdNames.fields(of: operation), in: content)
+      // A take-over has no collisions, so a name does not depend on those of other entries.
+      var names = EtcdNames()
+      let request: [UInt8] = try names.add(operation.nameFields, in: content)
       guard operation == .authUserAdd || operation == .authUserChangePassword else {
         return request
       }

@@ -5,6 +5,8 @@ package import MartletFiles
 package enum MigrationError: Error, FileErrorWrapper, Hashable, Sendable, CustomStringConvertible {
   /// A file is damaged or not of the expected kind.
   case file(path: String, reason: String)
+  /// The files are sound, but their content cannot be converted. The text has the remedy.
+  case unconvertible(String)
   /// A flag is invalid, or flags contradict each other.
   case flags(String)
   /// The file or directory to be made exists already.
@@ -33,6 +35,7 @@ package enum MigrationError: Error, FileErrorWrapper, Hashable, Sendable, Custom
   package var description: String {
     switch self {
     case .file(let path, let reason): "\(path): \(reason)"
+    case .unconvertible(let reason): reason
     case .flags(let reason): reason
     case .exists(let reason): reason
     case .failed(let error): error.description

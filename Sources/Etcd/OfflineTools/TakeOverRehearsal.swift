@@ -42,6 +42,7 @@ package struct TakeOverRehearsal {
   ) throws -> (revision: Int64, memberCount: Int, spaceBytes: Int) {
     let file = try source.openBolt()
     let content = try EtcdContent(reading: file, path: source.path)
+    try content.names.requireNoCollision()
     let level: FeatureLevel = EtcdTakeOver.level(memberCount: content.members.count)
     var options: LMDBStorage.Options = EtcdTakeOver.options(at: level, key: scratch.key)
     let base = try LMDBStorage(path: scratch.newStorePath(), options: options)

@@ -1,12 +1,14 @@
 """etcd accepts any bytes as names and passwords. Here they are Latin-1."""
 
 import os
+import subprocess
 
 import pytest
 from cluster_load import PATIENCE_SECONDS
 from harness import etcdctl
+from member_tools import martletctl, tool
 from stores import founding, martletutl, save, served
-from support.etcd_recovery import Client, Recovery
+from support.etcd_recovery import Client, Recovery, data_of
 
 pytestmark = [pytest.mark.usefixtures("stubs"), pytest.mark.etcd]
 # The first two differ only in a byte that is not UTF-8.
@@ -97,3 +99,68 @@ def test_a_restore_renames(tmp_path):
     martletutl("snapshot", "restore", snapshot, *founding(member))
     with member:
         check_renamed(member)
+
+
+def refusal(member):
+    done = martletutl("migrate", "take-over", f"--data-dir={data_of(member)}", check=False)
+    assert done.returncode != 0
+    return done.stderr
+
+
+@pytest.mark.parametrize("kind, command", [
+    ("user", ["delete", "zo%EB"]),
+    pytest.param("user", ["add", "zo%EB:other"], marks=pytest.mark.exhaustive),
+    pytest.param("role", ["add", "%E9quipe"], marks=pytest.mark.exhaustive)])
+def test_a_new_name_in_the_log_is_not_taken_for_the_old_one(kind, command):
+    with Recovery("3.5") as etcd:
+        member = etcd.members[0]
+        etcd.client.enable_authentication()
+        populate(member)
+        etcd.freeze_database()
+        etcdctl(member, "--user=root:first", kind, *command, check=False)
+        assert may_write(member, ZOE, "staff")
+        etcd.crash()
+        name = command[1].split(":")[0]
+        assert f"two {kind}s that would both be named {name}," in refusal(member)
+        etcd.start()
+        if command[0] == "add":
+            as_root(member, kind, "delete", name)
+        etcd.client.call("Put", key=b"remedy")
+        member.stop()
+        etcd.take_over()
+        check_renamed(member)
+
+
+def test_a_restore_keeps_colliding_names_apart(tmp_path):
+    with Recovery("3.5") as etcd:
+        member = etcd.members[0]
+        etcd.client.enable_authentication()
+        populate(member)
+        etcd.client.add_user("zo%EB", "%E9quipe")
+        member.ctl_flags = ["--user=root:first"]
+        snapshot = save(member, tmp_path / "s.db")
+        member.stop()
+        assert "would both be named" in refusal(member)
+    rehearsal = martletutl("migrate", "rehearse", snapshot, f"--temp-dir={tmp_path}", check=False)
+    assert rehearsal.returncode != 0 and "would both be named" in rehearsal.stderr
+    member = served("martlet", tmp_path / "restored")
+    martletutl("snapshot", "restore", snapshot, *founding(member))
+    with member:
+        client = Client(member)
+        client.wait()
+        assert not client.attempt("Put", client.login("zo%EB"), key=b"staff")
+        assert list(client.call("UserGet", name="zo%EB").roles) == ["%E9quipe"]
+        renamed, = (name for name in client.call("UserList").users if name.startswith("zo%EB_"))
+        assert may_write(member, renamed, "staff")
+
+
+def test_martletctl_stores_no_other_name_or_password_than_it_was_given(tmp_path):
+    with served("martlet", tmp_path / "data") as member:
+        martletctl(member, "user", "add", "zoë:clé")
+        for words in (["user", "add", f"{ZOE}:x"], ["user", "add", f"ann:{PASSWORD}"], ["role", "add", STAFF]):
+            assert "is not valid UTF-8" in martletctl(member, *words, check=False).stderr
+        command = [tool("martletctl"), f"--endpoints={member.endpoint}", "user", "passwd", "zoë", "--interactive=false"]
+        done = subprocess.run(command, input=os.fsencode(PASSWORD), capture_output=True, timeout=PATIENCE_SECONDS,
+                              check=False)
+        assert done.returncode != 0 and b"password is not valid UTF-8" in done.stderr
+        assert martletctl(member, "user", "list").stdout == "zoë\n"

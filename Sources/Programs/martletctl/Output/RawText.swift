@@ -40,6 +40,12 @@ enum RawText {
     }
   }
 
+  /// For a new name or password, which a request carries as text: it would be stored with the escapes.
+  static func requireUTF8(_ text: String, _ subject: String) throws {
+    guard text.unicodeScalars.contains(where: isEscape) else { return }
+    throw Failure.badArguments("the \(subject) is not valid UTF-8")
+  }
+
   /// A null-terminated copy of the bytes, which the caller must free.
   static func copy(_ text: String) -> UnsafeMutablePointer<CChar>? {
     (bytes(text).map { CChar(bitPattern: $0) } + [0]).withUnsafeBufferPointer {

@@ -9,7 +9,8 @@ enum PasswordPrompt {
   /// Asks only once per process for each prompt, even when several clients are made.
   static func once(_ prompt: String) throws -> String {
     if let answer = answers.withLock({ $0[prompt] }) { return answer }
-    let answer = try ask(prompt)
+    // Earlier releases stored a new password with U+FFFD in place of invalid UTF-8.
+    let answer = String(decoding: RawText.bytes(try ask(prompt)), as: UTF8.self)
     answers.withLock { $0[prompt] = answer }
     return answer
   }
@@ -37,7 +38,7 @@ enum PasswordPrompt {
   private static func nextLine() throws -> String {
     var line = try lines.next()?.text ?? []
     if line.last == UInt8(ascii: "\r") { line.removeLast() }
-    return String(decoding: line, as: UTF8.self)
+    return RawText.text(line)
   }
 
   /// Reads a new password for a user. It is asked for twice, or, when `isInteractive` is false, read

@@ -13,6 +13,7 @@ enum PasswordCommand {
     let user = try UserCommands.name(invocation)
     let isInteractive = invocation.flags.bool("interactive")
     let password = try PasswordPrompt.new(for: user, isInteractive: isInteractive)
+    try RawText.requireUTF8(password, "password")
     let response = try await invocation.withConnection { connection in
       let isChecked = await isCheckedByServer(connection)
       let response = try await change(user, to: password, connection)

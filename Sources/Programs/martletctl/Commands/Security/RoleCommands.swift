@@ -66,6 +66,7 @@ enum RoleCommands {
 
   private static func add(_ invocation: Invocation) async throws {
     let name = try name(invocation)
+    try RawText.requireUTF8(name, "role name")
     let response = try await invocation.call(API.roleAdd, .init(name: name))
     invocation.printer.confirm(response, "Role \(name) created", header: response.header)
   }

@@ -101,6 +101,8 @@ enum UserCommands {
         isInteractive: flags.bool("interactive")
       )
     }
+    try RawText.requireUTF8(request.name, "user name")
+    try RawText.requireUTF8(request.password, "password")
     let response = try await invocation.call(API.userAdd, request)
     invocation.printer.confirm(response, "User \(request.name) created")
   }
