@@ -32,8 +32,19 @@ extension AuthState {
   /// above ASCII are percent-encoded.
   package static func importedName(_ name: AuthName) -> AuthName {
     guard String(validating: name, as: UTF8.self) == nil else { return name }
-    return name.flatMap { byte -> [UInt8] in
-      byte < 0x80 ? [byte] : Array("%\(String(byte, radix: 16, uppercase: true))".utf8)
+    // A login calls this on an event loop with a name of any length, so nothing is allocated for each byte.
+    let digits: [UInt8] = Array("0123456789ABCDEF".utf8)
+    var imported: AuthName = []
+    imported.reserveCapacity(3 * name.count)
+    for byte in name {
+      if byte < 0x80 {
+        imported.append(byte)
+      } else {
+        imported.append(UInt8(ascii: "%"))
+        imported.append(digits[Int(byte >> 4)])
+        imported.append(digits[Int(byte & 0xF)])
+      }
     }
+    return imported
   }
 }
