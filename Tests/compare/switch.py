@@ -13,6 +13,7 @@ import time
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / "crosslang"), str(TESTS)]
 
+from cluster_load import eventually
 from support.adoption import Writers
 from support.kubernetes_objects import field, objects
 from support.switching import BACK, FORWARD, SwitchedCluster
@@ -36,6 +37,12 @@ def rehearse(cluster: SwitchedCluster) -> float:
         return statistics.median(result["milliseconds"] for result in results) / 1000
 
 
+def is_converted(cluster: SwitchedCluster) -> bool:
+    """The log does not tell: a member that catches up by a snapshot has nothing to convert."""
+    command = 'curl -fsS --cacert "$ETCDCTL_CACERT" --cert "$ETCDCTL_CERT" --key "$ETCDCTL_KEY" "$ETCDCTL_ENDPOINTS/metrics"'
+    return all("martlet_store_format 4" in cluster.shell(member, command).splitlines() for member in cluster.old)
+
+
 def measure(megabytes: int) -> list[float]:
     with SwitchedCluster(flags=("--quota-backend-bytes=8000000000", "--snapshot-count=100")) as cluster:
         cluster.variables["ETCDCTL_COMMAND_TIMEOUT"] = "600s"
@@ -52,9 +59,7 @@ def measure(megabytes: int) -> list[float]:
             start = time.monotonic()
             cluster.run("martlet", cluster.old)
             ready, forward = time.monotonic() - start, pause()
-            for member in cluster.old:
-                while "converted the store" not in member.whole_log():
-                    time.sleep(0.2)
+            eventually("the conversion of the stores", lambda: is_converted(cluster), seconds=600, pause=1)
             pause()
             cluster.follow(BACK)
             return [restart, forward, pause(), estimate, ready]
@@ -68,7 +73,8 @@ def main() -> None:
     parser.add_argument("--smoke", action="store_true", help="a short run that only shows that it works")
     options = parser.parse_args()
     if options.smoke:
-        options.megabytes, options.rounds = [5], 1
+        # The file of an empty etcd already has 16 MiB.
+        options.megabytes, options.rounds = [20], 1
     tempfile.tempdir = options.directory
     print("| etcd's database | restart of etcd | to Martlet | back to etcd | rehearsal | until Martlet is ready |\n" + "|---" * 6 + "|")
     for megabytes in options.megabytes:
