@@ -10,7 +10,7 @@ import time
 
 import pytest
 from cluster_load import Load, eventually
-from harness import STEADY, Cluster, etcdctl, paused
+from harness import STEADY, Cluster, Member, etcdctl, paused
 from member_tools import succeed, tool
 from support import bulk, fixtures
 from support.lagging import WARNING
@@ -24,8 +24,12 @@ api, sync_program = fixtures.api, fixtures.sync_program
 pytestmark = pytest.mark.slow
 
 
-def assert_nobody_lagged(cluster: Cluster) -> None:
-    assert not [member.name for member in cluster.members if WARNING in member.whole_log()]
+def assert_nobody_lagged(members: list[Member]) -> None:
+    assert not [member.name for member in members if WARNING in member.whole_log()]
+
+
+def applied_index(member: Member) -> int:
+    return json.loads(etcdctl(member, "endpoint", "status", "-w", "json").stdout)[0]["Status"]["raftAppliedIndex"]
 
 
 def put(member) -> None:
@@ -47,20 +51,26 @@ def test_a_short_hang_and_a_pause(api, sync_program):
             with paused(member.process):
                 time.sleep(9)
             put(member)
-        assert_nobody_lagged(cluster)
+        assert_nobody_lagged(cluster.members)
 
 
-@pytest.mark.parametrize("size", [1, 3])
-def test_all_disks_hang(sync_program, size):
+@pytest.mark.parametrize("size, misses_a_write", [(1, False), (3, False), pytest.param(3, True, marks=pytest.mark.exhaustive)])
+def test_all_disks_hang(sync_program, size, misses_a_write):
+    """Only a member that is behind when its disk hangs may lag. The entries of the start can still be in flight then."""
     cluster = Cluster("martlet", size=size)
-    disks = [FaultyDisk(member, sync_program) for member in cluster.members]
+    first = cluster.members[0]
+    *other_disks, last_disk = [FaultyDisk(member, sync_program) for member in cluster.members]
     with cluster:
         with contextlib.ExitStack() as stack:
-            for disk in disks:
+            stack.enter_context(last_disk.being("hung"))
+            if misses_a_write:
+                eventually("a write without the last member", lambda: put(first) is None)
+            for disk in other_disks:
                 stack.enter_context(disk.being("hung"))
-            assert etcdctl(cluster.members[0], "--command-timeout=7s", "put", "k", "v", check=False).returncode != 0
-        eventually("a write", lambda: put(cluster.members[0]) is None)
-        assert_nobody_lagged(cluster)
+            assert etcdctl(first, "--command-timeout=7s", "put", "k", "v", check=False).returncode != 0
+            applied = {member: applied_index(member) for member in cluster.members}
+        eventually("a write", lambda: put(first) is None)
+        assert_nobody_lagged([member for member in cluster.members if applied[member] == max(applied.values())])
 
 
 @pytest.mark.exhaustive
@@ -77,7 +87,7 @@ def test_all_disks_are_slow(sync_program):
             report = operator.wait_until_healthy()["members"][0]["report"]
         syncs = report["progress"]["syncs"]
         assert syncs["slow_microseconds"] >= 400_000 * syncs["slow_count"] > 0
-        assert_nobody_lagged(cluster)
+        assert_nobody_lagged(cluster.members)
 
 
 @pytest.mark.exhaustive
@@ -142,4 +152,4 @@ def test_full_load_with_maintenance(api, tmp_path):
             print(pool.submit(write).result(), "writes")
         print(len(verdicts), "verdicts, with the notes", {problem["code"] for verdict in verdicts for problem in verdict["problems"]})
         assert not [verdict["problems"] for verdict in verdicts if verdict["health"] != "healthy"]
-        assert_nobody_lagged(cluster)
+        assert_nobody_lagged(cluster.members)
