@@ -717,12 +717,14 @@ let package = Package(
       ],
       [nioCore, nioPosix, logging]
     ),
-    tests(
-      "Consensus/RaftTests",
-      on: ["Base", "Raft"],
-      exclude: ["testdata"],
-      settings: optimizedTest
+    // The part of RaftTests that must be optimized.
+    .target(
+      name: "MartletRaftSimulation",
+      dependencies: needs(["Base", "Raft"], []),
+      path: "Tests/Consensus/RaftSimulation",
+      swiftSettings: optimizedTest + testable
     ),
+    tests("Consensus/RaftTests", on: ["Base", "Raft", "RaftSimulation"], exclude: ["testdata"]),
     tests(
       "Consensus/ReplicaTests",
       on: [

@@ -18,7 +18,7 @@ from runner.swift_tests import swift_tests
 
 SYSTEM_TAGS = {"root", "slow"}
 # The tests without timers run serially. The slowest targets have their own step, so that the tier uses two cores to its end.
-SLOWEST_TARGETS = "^(Raft|Simulation|Storage)Tests"
+SLOWEST_TARGETS = "^(MVCC|Raft|Simulation|Storage)Tests"
 # Takes over a minute. The gate checks the simulator's reach with the injected bugs.
 COVERAGE_TEST = "everyNamedStateIsReached"
 BENCHMARKS = ("switch", "compare", "compare_cluster", "failover", "library", "v2", "store", "backup", "real", "load", "handshakes",

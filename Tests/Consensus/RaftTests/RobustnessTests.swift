@@ -2,6 +2,8 @@ import MartletBase
 import MartletRaft
 import Testing
 
+@testable import MartletRaftSimulation
+
 /// Messages that no correct member sends, limits, and starts with a damaged state.
 @Suite struct RobustnessTests {
   private static func number(_ random: inout SeededGenerator) -> UInt64 {

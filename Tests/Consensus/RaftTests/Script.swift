@@ -1,6 +1,8 @@
 import MartletBase
 import MartletRaft
 
+@testable import MartletRaftSimulation
+
 /// Runs the commands of the transcripts on a cluster in memory, whose network delivers only what a
 /// command tells it to.
 struct Script {

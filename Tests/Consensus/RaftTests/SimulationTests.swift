@@ -2,6 +2,8 @@ import Foundation
 import MartletBase
 import Testing
 
+@testable import MartletRaftSimulation
+
 /// Runs random schedules. `RAFT_SEED=<seed>` runs a single one, and `RAFT_RUNS=<count>` sets how
 /// many are run.
 @Suite struct SimulationTests {

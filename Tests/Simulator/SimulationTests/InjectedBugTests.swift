@@ -8,7 +8,7 @@ import Testing
 ///
 /// A change of the simulated code changes what a seed does. The test then searches for another seed, which
 /// takes longer; with MARTLET_RECORD_SEEDS=1 it writes that seed to the file.
-@Suite(.serialized, .optimizedBuild)
+@Suite(.serialized, .optimizedBuild, .tags(.slow))
 struct InjectedBugTests {
   private static let file = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
     .appendingPathComponent("injected-bugs.txt")
