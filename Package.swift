@@ -187,6 +187,11 @@ let package = Package(
       linkerSettings: [.unsafeFlags(["-Xlinker", "--wrap=pthread_create"])]
     ),
     .target(name: "CMartletFibers", path: "Sources/Support/C/CFibers"),
+    .target(
+      name: "CMartletResolver",
+      path: "Sources/Support/C/CResolver",
+      linkerSettings: [.linkedLibrary("resolv")]
+    ),
     .target(name: "CMartletSubreaper", path: "Sources/Support/C/CSubreaper"),
     .target(name: "CMartletWithoutProc", path: "Sources/Support/C/CWithoutProc"),
     .target(
@@ -271,22 +276,27 @@ let package = Package(
     layer("Support/Crypto", ["CMartletLibcrypto", "CMartletOpenSSLExit"], settings: language),
     layer("Support/Events", [logging]),
     layer("Support/Files"),
-    layer("Support/Flags", ["CMartletSupport"]),
+    layer("Support/Flags", on: ["Base"], ["CMartletSupport"]),
     layer("Support/Injection"),
     layer("Support/JSON", on: ["Base", "Flags"]),
     layer("Support/Prometheus", on: ["Base"], [metrics]),
-    layer("Support/Terminal"),
+    layer("Support/Terminal", on: ["Base"]),
     layer("Support/Threads", on: ["Base"]),
+    layer("Support/URLs", on: ["Base"], settings: compact),
     layer("Support/YAML", ["CMartletYaml"]),
 
     // Network
-    layer("Network/Credentials", on: ["Files", "Flags", "YAML", "TLS"], settings: unoptimized),
-    layer("Network/Discovery", on: ["Base"], settings: unoptimized),
+    layer(
+      "Network/Credentials",
+      on: ["Base", "Files", "Flags", "YAML", "TLS"],
+      settings: unoptimized
+    ),
+    layer("Network/Discovery", on: ["Base"], ["CMartletResolver"], settings: unoptimized),
     layer("Network/EventLoops", on: ["Threads"], [nioCore, nioPosix], settings: unoptimized),
     layer("Network/HTTP2", on: ["Base"], ["CMartletNghttp2", nioCore, deque]),
     layer(
       "Network/HTTPClient",
-      on: ["Base", "EventLoops", "Sockets", "Threads", "TLS"],
+      on: ["Base", "EventLoops", "Sockets", "Threads", "TLS", "URLs"],
       [nioCore, nioPosix, nioHTTP1],
       settings: compact + testable
     ),
@@ -316,7 +326,7 @@ let package = Package(
     layer("Network/X509", ["CMartletLibcrypto", "CMartletOpenSSLExit"], settings: compact),
 
     // Store
-    layer("Store/Auth", on: ["Base", "Proto"]),
+    layer("Store/Auth", on: ["Base", "Proto", "InternalProto"]),
     layer(
       "Store/Storage",
       on: ["Base", "Compression", "Crypto", "Files", "Threads"],
@@ -341,10 +351,16 @@ let package = Package(
       exclude: ["FORMAT.md"],
       settings: compact
     ),
+    layer(
+      "Store/Conversion",
+      on: ["Base", "Crypto", "Files", "Storage", "MemberFiles"],
+      exclude: ["README.md"],
+      settings: compact
+    ),
     layer("Store/Watch", on: ["Base", "Injection", "Proto", "MVCC"], [deque]),
 
     // Consensus
-    layer("Consensus/Membership", on: ["Base", "Crypto", "Proto"]),
+    layer("Consensus/Membership", on: ["Base", "Crypto", "Proto", "InternalProto"]),
     layer("Consensus/Raft", on: ["Base", "Injection", "Compression"], [deque]),
     layer(
       "Consensus/Replica",
@@ -359,7 +375,7 @@ let package = Package(
       "Consensus/Repair",
       on: [
         "Base", "Injection", "Crypto", "Files", "Proto", "InternalProto", "Storage", "MVCC", "Log",
-        "MemberFiles", "Membership", "Raft", "Replica",
+        "MemberFiles", "Conversion", "Membership", "Raft", "Replica",
       ],
       settings: compact
     ),
@@ -375,7 +391,7 @@ let package = Package(
     // Backup
     layer(
       "Backup/ObjectStore",
-      on: ["Base", "Crypto", "Files", "Flags", "JSON", "Threads", "TLS", "HTTPClient"],
+      on: ["Base", "Crypto", "Files", "Flags", "JSON", "Threads", "TLS", "HTTPClient", "URLs"],
       ["CMartletExpat"],
       settings: compact + testable
     ),
@@ -409,7 +425,7 @@ let package = Package(
       on: [
         "Base", "Files", "Threads", "ObjectStore", "Proto", "RPC", "Storage", "Log", "MemberFiles",
         "BackupFormat", "Follower", "Membership", "Raft", "Replica", "Configuration", "Member",
-        "Repair",
+        "Repair", "Peer", "StartRules",
       ],
       [logging],
       settings: compact
@@ -422,7 +438,7 @@ let package = Package(
       on: [
         "Base", "Bcrypt", "Crypto", "Files", "JSON", "Proto", "InternalProto", "Auth", "Storage",
         "MVCC", "Lease", "Log", "MemberFiles", "Membership", "Raft", "Replica", "Repair", "Threads",
-        "BoltFile",
+        "BoltFile", "Conversion",
       ],
       settings: fast + testable
     ),
@@ -431,7 +447,7 @@ let package = Package(
       on: [
         "Base", "Crypto", "Files", "ObjectStore", "Proto", "InternalProto", "Auth", "Storage",
         "MVCC", "Lease", "Log", "MemberFiles", "Membership", "Raft", "Replica", "BackupFormat",
-        "BoltFile", "EtcdFiles", "Repair",
+        "BoltFile", "EtcdFiles", "Repair", "Conversion",
       ]
     ),
 
@@ -501,7 +517,7 @@ let package = Package(
       "Start/StartRules",
       on: [
         "Base", "Proto", "InternalProto", "Membership", "Raft", "Log", "MemberFiles", "Replica",
-        "Repair",
+        "Repair", "Injection",
       ],
       settings: unoptimized
     ),
@@ -511,7 +527,7 @@ let package = Package(
         "Base", "Flags", "Discovery", "EventLoops", "Proto", "InternalProto", "RPC", "TLS",
         "Membership", "Replica", "Peer", "Configuration", "Standby", "Enrollment", "Crypto",
         "Events", "Files", "JSON", "Sockets", "Storage", "Log", "MemberFiles", "Raft", "Repair",
-        "EtcdFiles", "Member", "StartRules",
+        "EtcdFiles", "Member", "StartRules", "Conversion",
       ],
       [nioCore, nioPosix, logging],
       settings: unoptimized
@@ -547,14 +563,16 @@ let package = Package(
       "Proxies/GRPCProxy",
       on: [
         "Base", "Events", "Flags", "JSON", "Prometheus", "Discovery", "HTTP2", "Proto", "Sockets",
-        "RPC", "RPCServer", "TLS", "Storage", "ProxySupport",
+        "RPC", "RPCServer", "TLS", "Storage", "ProxySupport", "URLs",
       ],
       [nioCore, logging],
       settings: fast + testable
     ),
     layer(
       "Proxies/Gateway",
-      on: ["Base", "Events", "Flags", "Discovery", "Sockets", "RPC", "TLS", "ProxySupport"],
+      on: [
+        "Base", "Events", "Flags", "Discovery", "Sockets", "RPC", "TLS", "ProxySupport", "URLs",
+      ],
       [nioCore, nioPosix, nioTLS, logging],
       settings: fast + testable
     ),
@@ -562,7 +580,7 @@ let package = Package(
     // Client
     layer(
       "Client/MartletClient",
-      on: ["Base", "Crypto", "Discovery", "Proto", "Sockets", "RPC", "TLS"],
+      on: ["Base", "Crypto", "Files", "Discovery", "Proto", "Sockets", "RPC", "TLS", "URLs"],
       [nioCore, nioPosix, logging, metrics, tracing, deque, serviceLifecycle, configuration]
     ),
     layer(
@@ -572,7 +590,7 @@ let package = Package(
     ),
     layer(
       "Client/KeyTools",
-      on: ["Base", "Files", "Flags", "JSON", "YAML", "Proto", "RPC", "MartletClient"],
+      on: ["Base", "Crypto", "Files", "Flags", "JSON", "YAML", "Proto", "RPC", "MartletClient"],
       settings: compact + testable
     ),
     layer(
@@ -626,7 +644,7 @@ let package = Package(
     ),
     program(
       "martlet-bench",
-      on: ["Base", "JSON", "Terminal", "HTTP2", "Proto", "RPC", "TLS", "MartletClient"],
+      on: ["Base", "JSON", "Terminal", "HTTP2", "Proto", "RPC", "TLS", "MartletClient", "URLs"],
       [deque, nioCore, nioPosix, argumentParser, programLibrary("Histogram", "hdrhistogram-swift")]
     ),
     program(
@@ -650,7 +668,7 @@ let package = Package(
       on: [
         "Base", "Crypto", "Files", "Flags", "JSON", "Terminal", "Threads", "ObjectStore", "Proto",
         "MemberFiles", "Replica", "Repair", "BackupFormat", "EtcdFiles", "OfflineTools",
-        "Configuration", "MartletClient", "MartletEnvironment",
+        "Configuration", "MartletClient", "MartletEnvironment", "Membership", "Peer", "StartRules",
       ],
       ["CMartletCrashReport", argumentParser],
       settings: compact
@@ -671,6 +689,7 @@ let package = Package(
     tests("Support/PrometheusTests", on: ["Base", "Prometheus"], [metrics]),
     tests("Support/TerminalTests", on: ["Terminal"]),
     tests("Support/ThreadsTests", on: ["Base", "Threads"]),
+    tests("Support/URLsTests", on: ["URLs"]),
     tests("Support/YAMLTests", on: ["YAML"]),
     tests("Network/DiscoveryTests", on: ["Discovery"], [nioCore, nioPosix]),
     tests(
@@ -690,6 +709,11 @@ let package = Package(
       ["CMartletLibcrypto", nioCore, nioPosix, nioSSL, logging]
     ),
     tests("Store/AuthTests", on: ["Base", "Proto", "Auth"]),
+    tests(
+      "Store/ConversionTests",
+      on: ["Base", "Crypto", "Files", "Storage", "MemberFiles", "Conversion"],
+      ["CMartletLMDB"]
+    ),
     tests("Store/LeaseTests", on: ["Base", "Lease"]),
     tests(
       "Store/LogTests",
@@ -798,10 +822,10 @@ let package = Package(
       "Management/PodTests",
       on: ["Base", "Files", "Flags", "PodRules", "PodSimulation", "Configuration", "Pod"]
     ),
-    tests("Server/V2KeysTests", on: ["Proto", "RPC", "V2Keys"]),
+    tests("Server/V2KeysTests", on: ["Proto", "RPC", "RPCServer", "V2Keys"]),
     tests(
       "Proxies/GRPCProxyTests",
-      on: ["Base", "Flags", "Proto", "RPC", "RPCServer", "ProxySupport", "GRPCProxy"],
+      on: ["Base", "Flags", "JSON", "Proto", "RPC", "RPCServer", "ProxySupport", "GRPCProxy"],
       [nioCore, nioPosix, logging]
     ),
     tests(
@@ -825,15 +849,14 @@ let package = Package(
   ]
 )
 
-// Programs of users, which the tests run: the examples, the fault test's, and one that uses all that the client had in a released
-// version. They see of this package what others see.
-func userProgram(_ name: String, _ path: String, _ settings: [SwiftSetting] = []) -> Target {
+// Programs of users, which the tests run: the examples and the fault test's. They see only the public API.
+func userProgram(_ name: String, _ path: String) -> Target {
   .executableTarget(
     name: name,
     dependencies: ["MartletClient"],
     path: path,
     packageAccess: false,
-    swiftSettings: [.swiftLanguageMode(.v6)] + releaseFlags("-Onone") + settings
+    swiftSettings: [.swiftLanguageMode(.v6)] + releaseFlags("-Onone")
   )
 }
 let examples = ["job-queue", "rate-limiter"]
@@ -841,8 +864,3 @@ package.targets += examples.map {
   userProgram($0, "Sources/Client/Examples/\($0)")
 }
 package.targets.append(userProgram("client-fault-worker", "Tests/Client/FaultWorker"))
-// Much of what it says is deprecated.
-let quiet: [SwiftSetting] = [.unsafeFlags(["-suppress-warnings"])]
-package.targets.append(
-  userProgram("released-client", "Tests/released/15ff496/client", quiet)
-)

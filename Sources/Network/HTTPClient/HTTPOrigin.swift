@@ -1,4 +1,5 @@
 import MartletBase
+package import MartletURLs
 
 /// The scheme, host and port of a server.
 package struct HTTPOrigin: Hashable, Sendable, CustomStringConvertible {
@@ -13,15 +14,12 @@ package struct HTTPOrigin: Hashable, Sendable, CustomStringConvertible {
     self.port = port ?? (isSecure ? 443 : 80)
   }
 
-  /// Parses `HOST[:PORT]`. Without `defaultPort`, that of the scheme applies.
-  package init?(isSecure: Bool, authority: Substring, defaultPort: Int? = nil) {
-    guard let parts = HostAndPort(authority), (1...253).contains(parts.host.utf8.count),
-      parts.host.utf8.allSatisfy({ PercentEncoding.isAlphanumeric($0) || "-._:".utf8.contains($0) }
-      ),
-      parts.port == nil || (parts.portNumber ?? 0) > 0
+  /// Returns nil unless the URL has a valid host and port. Without `defaultPort`, that of HTTP or HTTPS applies.
+  package init?(_ url: URLParts, defaultPort: Int? = nil) {
+    guard (1...253).contains(url.host.utf8.count), url.port != 0,
+      PercentCoding.encode(url.host.utf8, keeping: ":") == url.host
     else { return nil }
-    let port = parts.portNumber.map { Int($0) } ?? defaultPort
-    self.init(isSecure: isSecure, host: String(parts.host), port: port)
+    self.init(isSecure: url.scheme == "https", host: url.host, port: url.port ?? defaultPort)
   }
 
   package var hostAndPort: String { "\(bracketedHost):\(port)" }

@@ -1,5 +1,6 @@
 import MartletBase
 import MartletTLS
+import MartletURLs
 
 /// The proxy for a server, according to the environment variables that curl reads.
 package struct HTTPProxy: Equatable, Sendable {
@@ -8,8 +9,8 @@ package struct HTTPProxy: Equatable, Sendable {
   let kind: Kind
   package let origin: HTTPOrigin
   /// Empty if the proxy needs no credentials.
-  private(set) var user: [UInt8] = []
-  private(set) var password: [UInt8] = []
+  let user: [UInt8]
+  let password: [UInt8]
 
   /// Returns nil if `server` is reached directly. `variable` returns nil for an empty variable.
   package static func select(
@@ -34,35 +35,19 @@ package struct HTTPProxy: Equatable, Sendable {
     return nil
   }
 
-  private init?(_ url: String) {
-    let separator = url.firstRange(of: "://")
-    let scheme = separator.map { url[..<$0.lowerBound].lowercased() } ?? "http"
-    guard ["http", "https", "socks5", "socks5h"].contains(scheme) else { return nil }
-    var authority = url[(separator?.upperBound ?? url.startIndex)...].prefix { $0 != "/" }
-    var credentials: [[UInt8]] = []
-    if let at = authority.lastIndex(of: "@") {
-      for part in authority[..<at].split(
-        separator: ":",
-        maxSplits: 1,
-        omittingEmptySubsequences: false
-      ) {
-        guard let bytes = PercentEncoding.decode(Array(part.utf8)[...]) else { return nil }
-        credentials.append(bytes)
-      }
-      authority = authority[at...].dropFirst()
-    }
-    let isSecure = scheme == "https"
+  private init?(_ text: String) {
+    let whole: String = text.contains("://") ? text : "http://\(text)"
+    // Passwords often have characters that a URL must encode.
+    let at: String.Index = whole.lastIndex(of: "@") ?? whole.startIndex
     guard
-      let origin = HTTPOrigin(
-        isSecure: isSecure,
-        authority: authority,
-        defaultPort: isSecure ? 443 : 1080
-      )
+      let url = URLParts(PercentCoding.encode(whole[..<at].utf8, keeping: "%:/") + whole[at...]),
+      url.isHTTP || url.scheme == "socks5" || url.scheme == "socks5h",
+      let origin = HTTPOrigin(url, defaultPort: url.scheme == "https" ? 443 : 1080)
     else { return nil }
     self.origin = origin
-    kind = scheme.hasPrefix("socks") ? .socks5 : .http
-    user = credentials.first ?? []
-    password = credentials.dropFirst().first ?? []
+    kind = url.isHTTP ? .http : .socks5
+    user = PercentCoding.decode((url.user ?? "").utf8)
+    password = PercentCoding.decode((url.password ?? "").utf8)
   }
 
   /// The value of `Proxy-Authorization`.

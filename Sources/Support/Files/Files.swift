@@ -9,7 +9,7 @@ import Darwin
 /// Whether it is an error that a directory cannot be synced.
 package enum DirectorySync: Sendable {
   case required
-  /// A directory without read permission, or on a file system that does not sync directories, is skipped.
+  /// A directory is skipped if it is gone, lacks read permission, or is on a file system that does not sync directories.
   case ifPossible
 }
 
@@ -98,8 +98,8 @@ package enum Files {
     do {
       try OpenFile(path, flags: O_RDONLY | O_DIRECTORY).sync()
     } catch {
-      let isImpossible = error.operation == .open || error.code == EINVAL || error.code == ENOTSUP
-      if isImpossible, directorySync == .ifPossible { return }
+      let impossible: [Int32] = [EACCES, EPERM, ENOENT, ENOTDIR, EINVAL, ENOTSUP]
+      if impossible.contains(error.code), directorySync == .ifPossible { return }
       throw FileError(operation: .syncDirectory, path: path, code: error.code)
     }
   }

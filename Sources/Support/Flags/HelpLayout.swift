@@ -1,3 +1,5 @@
+import MartletBase
+
 /// The layouts of flags in `--help`, which follow those of etcd's programs. The manual pages and shell
 /// completions in `Sources/Packaging` are made by parsing them.
 package enum HelpLayout {
@@ -47,23 +49,16 @@ package enum HelpLayout {
     }
   }
 
-  /// Two aligned columns, at least `gap` spaces apart.
-  package static func columns(_ rows: [(left: String, right: String)], gap: Int) -> String {
-    let width = (rows.map(\.left.count).max() ?? 0) + gap
-    return rows.map { $0.left + String(repeating: " ", count: width - $0.left.count) + $0.right }
-      .joined(separator: "\n")
-  }
-
   private static func table(
     _ flags: [Flag],
     gap: Int,
     suffixes: (Flag) -> (name: String, help: String)
   ) -> String {
-    let rows = flags.sorted { $0.name < $1.name }.map { flag -> (String, String) in
+    let rows = flags.sorted { $0.name < $1.name }.map { flag -> [String] in
       let letter = flag.short.map { "  -\($0), " } ?? margin
       let suffix = suffixes(flag)
-      return ("\(letter)--\(flag.name)\(suffix.name)", flag.help + suffix.help)
+      return ["\(letter)--\(flag.name)\(suffix.name)", flag.help + suffix.help]
     }
-    return columns(rows, gap: gap)
+    return Columns.lines(rows, gap: gap).joined(separator: "\n")
   }
 }

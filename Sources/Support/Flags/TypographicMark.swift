@@ -1,3 +1,5 @@
+import MartletBase
+
 /// Detects typographic quotation marks, dashes and blanks, which word processors and web pages put in
 /// place of the ASCII characters that a parser understands.
 package enum TypographicMark {
@@ -25,8 +27,7 @@ package enum TypographicMark {
   }
 
   private static func objection(to mark: Unicode.Scalar) -> String? {
-    let digits = String(mark.value, radix: 16, uppercase: true)
-    let code = "U+" + String(repeating: "0", count: max(0, 4 - digits.count)) + digits
+    let code = "U+" + Hex.encode(UInt16(truncatingIfNeeded: mark.value)).uppercased()
     if quotes.contains(mark) {
       return #"\#(mark) (\#(code)) is not an ASCII quotation mark: use " or '"#
     }

@@ -97,8 +97,7 @@ extension ByteWriter {
     default:
       append(text: #"\u"#)
       for shift in stride(from: 12, through: 0, by: -4) {
-        let digit = UInt8(scalar.value >> shift & 15)
-        append(byte: digit < 10 ? UInt8(ascii: "0") + digit : UInt8(ascii: "a") + digit - 10)
+        append(byte: Hex.digit(UInt8(scalar.value >> shift & 15)))
       }
     }
   }

@@ -1,13 +1,9 @@
-/// An object of a small JSON text, whose fields are asked for by name. A field that is missing and one that is null
+/// An object of a JSON text, whose fields are asked for by name. A field that is missing and one that is null
 /// are nil; of several with one name the last counts.
+///
+/// It reads the tree in etcd's v2 snapshots, whose field names are users' keys. `JSONDecoder` would keep only one of two keys
+/// that Unicode considers equivalent, such as `\u00e9` and `e\u0301`. Other documents use `JSONDocument`.
 package struct JSONObject {
-  /// The text is no object, or a field has a value of another kind.
-  package struct Mismatch: Error, CustomStringConvertible {
-    package var description: String { "the JSON does not have the expected structure" }
-
-    package init() {}
-  }
-
   private let text: [UInt8]
   private let rows: ContiguousArray<JSONTape.Row>
   private let index: Int
@@ -16,16 +12,16 @@ package struct JSONObject {
     _ text: [UInt8],
     _ rows: ContiguousArray<JSONTape.Row>,
     at index: Int
-  ) throws(Mismatch) {
-    guard rows[index].kind == .object else { throw Mismatch() }
+  ) throws(JSONMismatch) {
+    guard rows[index].kind == .object else { throw JSONMismatch() }
     self.text = text
     self.rows = rows
     self.index = index
   }
 
   /// Reads a text that is one object and nothing else.
-  package init(_ text: [UInt8]) throws(Mismatch) {
-    guard String(validating: text, as: UTF8.self) != nil else { throw Mismatch() }
+  package init(_ text: [UInt8]) throws(JSONMismatch) {
+    guard String(validating: text, as: UTF8.self) != nil else { throw JSONMismatch() }
     var tape = JSONTape()
     let rows = text.withUnsafeBytes { bytes -> ContiguousArray<JSONTape.Row>? in
       var offset = 0
@@ -35,7 +31,7 @@ package struct JSONObject {
       else { return nil }
       return tape.rows
     }
-    guard let rows else { throw Mismatch() }
+    guard let rows else { throw JSONMismatch() }
     try self.init(text, rows, at: 0)
   }
 
@@ -58,82 +54,36 @@ package struct JSONObject {
     }
   }
 
-  package func text(_ name: String) throws(Mismatch) -> String? {
+  package func text(_ name: String) throws(JSONMismatch) -> String? {
     guard let row = value(name) else { return nil }
-    guard let text = string(row) else { throw Mismatch() }
+    guard let text = string(row) else { throw JSONMismatch() }
     return text
   }
 
-  package func texts(_ name: String) throws(Mismatch) -> [String]? {
-    try elements(name, string)
-  }
-
-  package func integers<Value: FixedWidthInteger>(_ name: String) throws(Mismatch) -> [Value]? {
-    try elements(name) { integer(at: $0) }
-  }
-
-  package func objects(_ name: String) throws(Mismatch) -> [JSONObject]? {
-    try elements(name) { try? JSONObject(text, rows, at: $0) }
-  }
-
-  private func elements<Value>(_ name: String, _ read: (Int) -> Value?) throws(Mismatch) -> [Value]?
-  {
-    guard let list = value(name) else { return nil }
-    guard rows[list].kind == .array else { throw Mismatch() }
-    var elements: [Value] = []
-    var row = list + 1
-    while row < Int(rows[list].next) {
-      guard let element = read(row) else { throw Mismatch() }
-      elements.append(element)
-      row = Int(rows[row].next)
-    }
-    return elements
-  }
-
-  package func object(_ name: String) throws(Mismatch) -> JSONObject? {
+  package func object(_ name: String) throws(JSONMismatch) -> JSONObject? {
     guard let row = value(name) else { return nil }
     return try JSONObject(text, rows, at: row)
   }
 
   /// All fields, whose values must be objects, in the order of the text.
-  package func objects() throws(Mismatch) -> [(name: String, object: JSONObject)] {
+  package func objects() throws(JSONMismatch) -> [(name: String, object: JSONObject)] {
     var objects: [(name: String, object: JSONObject)] = []
     var key = index + 1
     while key < Int(rows[index].next) {
-      guard let name = string(key) else { throw Mismatch() }
+      guard let name = string(key) else { throw JSONMismatch() }
       objects.append((name, try JSONObject(text, rows, at: key + 1)))
       key = Int(rows[key + 1].next)
     }
     return objects
   }
 
-  package func bool(_ name: String) throws(Mismatch) -> Bool? {
+  package func integer<Value: FixedWidthInteger>(_ name: String) throws(JSONMismatch) -> Value? {
     guard let row = value(name) else { return nil }
-    switch rows[row].kind {
-    case .true: return true
-    case .false: return false
-    default: throw Mismatch()
+    let number: Value? = text.withUnsafeBytes {
+      rows[row].kind == .number
+        ? JSONInteger.value(of: UnsafeRawBufferPointer(rebasing: $0[rows[row].range])) : nil
     }
-  }
-
-  package func integer<Value: FixedWidthInteger>(_ name: String) throws(Mismatch) -> Value? {
-    guard let row = value(name) else { return nil }
-    guard let value: Value = integer(at: row) else { throw Mismatch() }
-    return value
-  }
-
-  private func integer<Value: FixedWidthInteger>(at row: Int) -> Value? {
-    guard rows[row].kind == .number else { return nil }
-    return text.withUnsafeBytes {
-      JSONInteger.value(of: UnsafeRawBufferPointer(rebasing: $0[rows[row].range]))
-    }
-  }
-
-  package func number(_ name: String) throws(Mismatch) -> Double? {
-    guard let row = value(name) else { return nil }
-    guard rows[row].kind == .number,
-      let value = Double(String(decoding: text[rows[row].range], as: UTF8.self))
-    else { throw Mismatch() }
-    return value
+    guard let number else { throw JSONMismatch() }
+    return number
   }
 }

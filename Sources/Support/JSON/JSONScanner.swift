@@ -1,3 +1,5 @@
+import MartletBase
+
 /// Reads the tokens of a JSON text. Every function moves `offset` past what it has read.
 struct JSONScanner {
   let text: UnsafeRawBufferPointer
@@ -90,22 +92,13 @@ struct JSONScanner {
       offset += 1
       for _ in 0..<4 {
         let digit = try peek()
-        guard Self.hexValue(digit) != nil else {
+        guard Hex.value(of: digit) != nil else {
           throw .unexpected(digit, "in \\u hexadecimal character escape")
         }
         offset += 1
       }
     default:
       throw .unexpected(byte, "in string escape code")
-    }
-  }
-
-  static func hexValue(_ digit: UInt8) -> UInt32? {
-    switch digit {
-    case UInt8(ascii: "0")...UInt8(ascii: "9"): UInt32(digit - UInt8(ascii: "0"))
-    case UInt8(ascii: "a")...UInt8(ascii: "f"): UInt32(digit - UInt8(ascii: "a")) + 10
-    case UInt8(ascii: "A")...UInt8(ascii: "F"): UInt32(digit - UInt8(ascii: "A")) + 10
-    default: nil
     }
   }
 

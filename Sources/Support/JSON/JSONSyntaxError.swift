@@ -1,3 +1,4 @@
+import MartletBase
 import MartletFlags
 
 /// Why a text is not JSON, worded as by Go's JSON parser, which etcd's gateway uses.
@@ -42,7 +43,7 @@ package enum JSONSyntaxError: Error, CustomStringConvertible {
     case 0x09: #"'\t'"#
     // A byte beyond ASCII is shown as the Unicode character with that number.
     case 0x20..<0x7F, 0xA1..<0xAD, 0xAE...0xFF: "'\(Character(UnicodeScalar(byte)))'"
-    default: "'\\x" + (byte < 16 ? "0" : "") + String(byte, radix: 16) + "'"
+    default: "'\\x" + Hex.encode(byte) + "'"
     }
   }
 }

@@ -1,3 +1,5 @@
+import MartletBase
+
 /// The content of a JSON string without its escapes. Unpaired surrogates and bytes that are not
 /// UTF-8 become the replacement character.
 package func unescaped(_ text: UnsafeRawBufferPointer) -> String {
@@ -54,5 +56,5 @@ private func escapedScalar(_ text: UnsafeRawBufferPointer, at index: Int) -> (Un
 }
 
 private func codeUnit(_ text: UnsafeRawBufferPointer, at index: Int) -> UInt32 {
-  (index..<index + 4).reduce(0) { $0 << 4 | (JSONScanner.hexValue(text[$1]) ?? 0) }
+  (index..<index + 4).reduce(0) { $0 << 4 | UInt32(Hex.value(of: text[$1]) ?? 0) }
 }

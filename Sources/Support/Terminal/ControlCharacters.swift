@@ -1,4 +1,5 @@
 import Glibc
+import MartletBase
 
 /// Keeps text from a server or a file from controlling the terminal on which it is shown.
 package enum ControlCharacters {
@@ -17,9 +18,9 @@ package enum ControlCharacters {
       case (0, _), (0x09, _), (0x0a, _), (0x0d, 0x0a):
         result.append(byte)
       case (0x01...0x1f, _), (0x7f, _):
-        result += "\\x\(byte < 16 ? "0" : "")\(String(byte, radix: 16))".utf8
+        result += "\\x\(Hex.encode(byte))".utf8
       case (0xc2, 0x80...0x9f):
-        result += "\\u00\(String(next, radix: 16))".utf8
+        result += "\\u00\(Hex.encode(next))".utf8
         index += 1
       default:
         result.append(byte)
