@@ -3,8 +3,8 @@
 usage: prepare.py <in> <out>
 
 Strings become length and pointer instead of C strings, so that a NUL byte in one does no harm and
-nothing is measured twice; repeated numbers are packed, as proto3 has it; no code for services, no
-helpers for packing, no comments.
+nothing is measured twice; repeated numbers are packed by default, as proto3 has it; no code for
+services, no helpers for packing, no comments.
 """
 
 import sys
@@ -22,7 +22,7 @@ def prepare(message):
         if field.type == field.TYPE_STRING:
             field.options.MergeFromString(STRING_AS_BYTES)
         elif field.label == field.LABEL_REPEATED and field.type not in (
-                field.TYPE_BYTES, field.TYPE_MESSAGE):
+                field.TYPE_BYTES, field.TYPE_MESSAGE) and not field.options.HasField('packed'):
             field.options.packed = True
 
 

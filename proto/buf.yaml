@@ -1,6 +1,6 @@
 version: v2
 modules:
-  # The public files. The generated copies beside this file define the same messages again.
+  # The public files.
   - path: .
     includes: [martlet/api, martlet/etcd]
   - path: .

@@ -1,3 +1,4 @@
+import MartletBase
 package import MartletFiles
 import MartletFlags
 package import MartletTLS
@@ -195,8 +196,7 @@ package struct AdminConfig: Sendable {
     let escaped = text.unicodeScalars.map { scalar in
       if scalar == "\"" || scalar == "\\" { return "\\\(scalar)" }
       guard !(0x20...0x7e).contains(scalar.value) else { return String(scalar) }
-      let digits = String(scalar.value, radix: 16)
-      return "\\U" + String(repeating: "0", count: 8 - digits.count) + digits
+      return "\\U" + Hex.encode(scalar.value)
     }
     return "\"\(escaped.joined())\""
   }

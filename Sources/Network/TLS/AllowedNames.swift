@@ -6,8 +6,6 @@ struct AllowedNames: Hashable, Sendable {
   var commonName = ""
   /// The certificate must be valid for one of these.
   var hosts: [String] = []
-  /// See `ClientTLSSettings`.
-  var acceptsCommonNameAsHost = false
 
   /// etcd's message for a valid certificate whose name is not allowed.
   private static let isRefused = "client certificate authentication failed"
@@ -17,14 +15,6 @@ struct AllowedNames: Hashable, Sendable {
   /// A name may itself contain a comma, so the whole setting matches too.
   private func allows(commonName name: String) -> Bool {
     name == commonName || commonName.split(separator: ",").contains { $0 == name }
-  }
-
-  /// Whether a server's certificate is valid for `host`.
-  func covers(_ host: String, by certificate: Certificate) -> Bool {
-    guard acceptsCommonNameAsHost, certificate.hosts == HostNames(),
-      let name = certificate.subject.commonName
-    else { return certificate.hosts.cover(host) }
-    return HostNames(hosts: [name]).cover(host)
   }
 
   /// Throws if the certificate's names are not allowed.

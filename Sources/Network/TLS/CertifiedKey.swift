@@ -1,3 +1,4 @@
+import MartletBase
 import MartletX509
 import NIOSSL
 
@@ -132,7 +133,7 @@ extension CertificateSummary {
 extension Certificate {
   /// The serial number in lowercase hexadecimal.
   var serialText: String {
-    serial.map { String(0x100 + Int($0), radix: 16).dropFirst() }.joined()
+    Hex.encode(serial)
   }
 }
 

@@ -95,11 +95,8 @@ final class ChainVerifier: Sendable {
     }
     for link in chain where !purpose.allows(link) { throw .wrongUsage(link, purpose) }
     // libcrypto has compared the names with the constraints as they are written. A certificate matches more hosts: by a
-    // wildcard, a trailing dot, an IPv4 address in IPv6's form, and a server's common name (see `AllowedNames`).
-    var hosts: HostNames = chain[0].hosts
-    if purpose == .server, hosts == HostNames(), let name = chain[0].subject.commonName {
-      hosts = HostNames(hosts: [name])
-    }
+    // wildcard, a trailing dot, and an IPv4 address in IPv6's form.
+    let hosts: HostNames = chain[0].hosts
     let matched = AlternativeNames(
       domains: hosts.names.map(HostNames.withoutRoot),
       addresses: hosts.addresses.map(HostNames.unmapped)
@@ -161,7 +158,7 @@ final class ChainVerdict {
         let chain = try [Certificate](presented: presented)
         self.chain = chain
         try verifier.verify(chain, now: WallClock.seconds())
-        if let host, !allowed.covers(host, by: chain[0]) {
+        if let host, !chain[0].hosts.cover(host) {
           throw .wrongHost(chain[0], wanted: host, verifier.names)
         }
         try allowed.check(chain[0])

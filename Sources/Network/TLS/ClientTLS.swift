@@ -23,8 +23,6 @@ package struct ClientTLSSettings: Hashable, Sendable {
   package var skipsVerification = false
   /// The host that the server's certificate must be for, when it is not the one connected to.
   package var serverName = ""
-  /// Whether a certificate without subject alternative names is valid for the host in its common name, as for curl.
-  package var acceptsCommonNameAsHost = false
   /// The common name that the server's certificate must have, and the hosts for one of which it must be valid. Empty: any.
   package var allowedCommonName = ""
   package var allowedHostNames: [String] = []
@@ -110,11 +108,7 @@ package struct ClientTLS: Sendable {
     } catch {
       throw .unusable(settings.certificateFile, settings.keyFile, error)
     }
-    allowed = AllowedNames(
-      commonName: settings.allowedCommonName,
-      hosts: settings.allowedHostNames,
-      acceptsCommonNameAsHost: settings.acceptsCommonNameAsHost
-    )
+    allowed = AllowedNames(commonName: settings.allowedCommonName, hosts: settings.allowedHostNames)
     serverName = settings.serverName
   }
 

@@ -16,14 +16,11 @@ struct PEMFile {
   /// Describes the apparent format of a file without PEM blocks.
   private static func whatItIs(_ bytes: [UInt8]) -> String {
     if bytes.allSatisfy({ $0 <= UInt8(ascii: " ") }) { return "it is empty" }
-    let isUTF16 = bytes.starts(with: [0xff, 0xfe]) || bytes.starts(with: [0xfe, 0xff])
-    if isUTF16 || 3 * bytes.prefix(64).count(where: { $0 == 0 }) > min(bytes.count, 64) {
-      return "it is invalid UTF-16; save it as UTF-8"
-    }
     if bytes[0] == 0x30 {
       return "it is in DER format; convert it to PEM with "
         + "openssl x509 -inform DER, or openssl pkey -inform DER for a key"
     }
+    if bytes.contains(0) { return "it is binary or in UTF-16; save it as PEM in UTF-8" }
     return "it is not a PEM file: no -----BEGIN ...----- line found"
   }
 }

@@ -67,7 +67,11 @@ enum TLSFiles {
     guard bytes.count <= bytesMax else {
       throw .unreadable(file: path, reason: "more than \(bytesMax) bytes")
     }
-    return EditedFile.decoded(bytes)
+    do {
+      return try EditedFile.decoded(bytes)
+    } catch {
+      throw .unreadable(file: path, reason: error.reason)
+    }
   }
 
   /// The content of a PEM file. Throws `unreadable`.

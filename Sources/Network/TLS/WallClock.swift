@@ -1,5 +1,11 @@
 import MartletBase
 
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
+
 /// The wall clock, against which certificates are checked.
 package enum WallClock {
   /// Seconds since 1970.
@@ -7,9 +13,6 @@ package enum WallClock {
 
   /// `2026-01-31T12:00:00Z`.
   package static func text(_ seconds: Int) -> String {
-    let time = SystemTime.utc(secondsSince1970: Int64(seconds))
-    func two(_ number: Int) -> String { number < 10 ? "0\(number)" : "\(number)" }
-    return "\(time.year)-\(two(time.month))-\(two(time.day))T"
-      + "\(two(time.hour)):\(two(time.minute)):\(two(time.second))Z"
+    Date(timeIntervalSince1970: Double(seconds)).formatted(.iso8601)
   }
 }

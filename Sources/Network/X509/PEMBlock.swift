@@ -11,15 +11,12 @@ package struct PEMBlock: Hashable {
   package private(set) var hasEnd = false
 
   private static let begin = "-----BEGIN ".utf8
-  private static let byteOrderMark: [UInt8] = [0xef, 0xbb, 0xbf]
 
-  /// Finds the blocks, and removes what editors add and libcrypto rejects: byte order marks, indentation and empty lines.
+  /// Finds the blocks, and removes what editors add and libcrypto rejects: invisible characters before a line, and empty lines.
   package static func all(in bytes: [UInt8]) -> [PEMBlock] {
     var blocks: [PEMBlock] = []
     for var line in bytes.split(whereSeparator: { $0 == 0x0a || $0 == 0x0d }) {
-      // Concatenated files have byte order marks in the middle.
-      if line.starts(with: byteOrderMark) { line.removeFirst(byteOrderMark.count) }
-      line = line.drop { $0 <= UInt8(ascii: " ") }
+      line = line.drop { $0 <= UInt8(ascii: " ") || $0 > UInt8(ascii: "~") }
       if line.starts(with: begin) {
         let name = line.dropFirst(begin.count).prefix { $0 != UInt8(ascii: "-") }
         let label = String(decoding: name, as: UTF8.self)

@@ -8,7 +8,7 @@ package struct ServerEvent: Hashable, Sendable {
   package let level: Logger.Level
   /// etcd's text.
   package let text: String
-  /// Martlet's own words, in the line's field `meaning`: what an earlier release logged instead, or what to make of it.
+  /// An explanation in the line's field `meaning`, where etcd's text is not enough.
   package let meaning: String?
 
   private init(_ level: Logger.Level, _ text: String, meaning: String? = nil) {
@@ -20,11 +20,7 @@ package struct ServerEvent: Hashable, Sendable {
   // MARK: Start and end
 
   package static let published = Self(.info, "published local member to cluster through raft")
-  package static let serves = Self(
-    .info,
-    "ready to serve client requests",
-    meaning: "serving clients"
-  )
+  package static let serves = Self(.info, "ready to serve client requests")
   /// Testcontainers waits for this event's field `status`.
   package static let serviceStatus = Self(.info, "grpc service status changed")
   package static let servesPlain = Self(
@@ -117,12 +113,8 @@ package struct ServerEvent: Hashable, Sendable {
 
   // MARK: Requests
 
-  package static let slowRequest = Self(.warning, "request stats", meaning: "slow request")
-  package static let slowApply = Self(
-    .warning,
-    "apply request took too long",
-    meaning: "applying took long"
-  )
+  package static let slowRequest = Self(.warning, "request stats")
+  package static let slowApply = Self(.warning, "apply request took too long")
   package static let slowReadIndex = Self(
     .warning,
     "waiting for ReadIndex response took too long, retrying"
@@ -182,11 +174,7 @@ package struct ServerEvent: Hashable, Sendable {
 
   package static let relays = Self(.info, "ready to proxy client requests")
   package static let proxyListens = Self(.info, "listening for gRPC proxy client requests")
-  package static let proxyServes = Self(
-    .info,
-    "started gRPC proxy",
-    meaning: "ready to proxy client requests"
-  )
+  package static let proxyServes = Self(.info, "started gRPC proxy")
   /// etcd's proxy refuses to start with such a certificate.
   package static func proxyHasName(_ name: String, isShared: Bool) -> Self {
     Self(
@@ -226,7 +214,5 @@ extension Logger.Metadata {
   package mutating func addSuppressedCount(_ count: Int) {
     guard count > 0 else { return }
     self["suppressed"] = .stringConvertible(count)
-    // The field's former name, which scripts may read.
-    self["left out before"] = .stringConvertible(count)
   }
 }

@@ -91,5 +91,7 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   case rotationHurried
   /// A member that does not keep up keeps its watches.
   case lagUnnoticed
+  /// A recovery disregards the leader that the other members report.
+  case leaderOverlooked
 }
 #endif

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInternalProto
 import MartletProto
 import Testing
 
@@ -20,7 +21,9 @@ struct RoundTripTests {
     for field in descriptor.fields {
       if let oneof = field.oneof, chosen[oneof] != field.number { continue }
       guard random.chance(descriptor.fields.count > 20 ? 20 : 70) else { continue }
-      result += randomField(field, &random, depth: depth)
+      // The only message that declares its numbers as not packed.
+      let isPacked = descriptor.name != Martletpb.MemberTable.messageName
+      result += randomField(field, &random, depth: depth, isPacked: isPacked)
     }
     return result
   }
@@ -28,7 +31,8 @@ struct RoundTripTests {
   static func randomField(
     _ field: FieldDescriptor,
     _ random: inout SeededGenerator,
-    depth: Int
+    depth: Int,
+    isPacked: Bool = true
   ) -> [UInt8] {
     let count = field.isRepeated ? random.below(4) : 1
     // proto3 leaves out the default values of fields that are neither repeated nor in a oneof.
@@ -52,6 +56,7 @@ struct RoundTripTests {
     default:
       let numbers = (0..<count).map { _ in randomNumber(field.kind, &random) }
       if field.isRepeated {
+        guard isPacked else { return numbers.flatMap { Wire.number(field.number, $0) } }
         return count == 0 ? [] : Wire.content(field.number, numbers.flatMap { Wire.varint($0) })
       }
       return numbers[0] == 0 && leavesOut ? [] : Wire.number(field.number, numbers[0])

@@ -40,7 +40,7 @@ import Testing
   }
 }
 
-@Suite struct PercentCodingTests {
+@Suite struct StatusMessageTests {
   @Test(arguments: [
     ("etcdserver: key is not provided", "etcdserver: key is not provided"),
     ("100%", "100%25"), ("a\nb", "a%0Ab"), ("caf\u{e9} \u{2713}", "caf%C3%A9 %E2%9C%93"), ("", ""),
@@ -48,7 +48,7 @@ import Testing
     (" ", "%20"),
   ])
   func encodes(text: String, wire: String) {
-    #expect(PercentCoding.encode(text) == wire)
+    #expect(StatusMessage.encode(text) == wire)
     #expect(Self.decode(wire) == text)
   }
 
@@ -61,7 +61,7 @@ import Testing
   }
 
   static func decode(_ text: String) -> String {
-    [UInt8](text.utf8).withUnsafeBytes { PercentCoding.decode($0) }
+    [UInt8](text.utf8).withUnsafeBytes { StatusMessage.decode($0) }
   }
 }
 

@@ -54,7 +54,7 @@ import Testing
     let broken = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
     let cases: [(certificate: [UInt8], key: String, text: String)] = [
       ([], key, "it is empty"), (Array(" \n".utf8), key, "it is empty"),
-      (Array(wide.dropLast()), key, "invalid UTF-16"),
+      (wide, key, "in UTF-16"), ([0xff, 0xfe] + wide.dropLast(), key, "invalid UTF-16"),
       (try setup.server.certificate.der, key, "in DER format"),
       (Array("hello".utf8), key, "it is not a PEM file"),
       (Array(pem.dropLast(40).utf8), key, "the block CERTIFICATE has no END line"),

@@ -57,7 +57,7 @@ extension GrpcReflectionV1.ServerReflectionRequest {
     @inlinable public init(raw: UnsafePointer<Grpc__Reflection__V1__ServerReflectionRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(14)
+      martlet_internal_message_at(15)
     }
 
     @inlinable public var host: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.host.data, count: raw.pointee.host.len) }
@@ -162,7 +162,7 @@ extension GrpcReflectionV1.ExtensionRequest {
     @inlinable public init(raw: UnsafePointer<Grpc__Reflection__V1__ExtensionRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(11)
+      martlet_internal_message_at(12)
     }
 
     @inlinable public var containingType: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.containing_type.data, count: raw.pointee.containing_type.len) }
@@ -236,7 +236,7 @@ extension GrpcReflectionV1.ServerReflectionResponse {
     @inlinable public init(raw: UnsafePointer<Grpc__Reflection__V1__ServerReflectionResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(15)
+      martlet_internal_message_at(16)
     }
 
     @inlinable public var validHost: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.valid_host.data, count: raw.pointee.valid_host.len) }
@@ -339,7 +339,7 @@ extension GrpcReflectionV1.FileDescriptorResponse {
     @inlinable public init(raw: UnsafePointer<Grpc__Reflection__V1__FileDescriptorResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(12)
+      martlet_internal_message_at(13)
     }
 
     @inlinable public var fileDescriptorProto: RepeatedBytesView {
@@ -400,7 +400,7 @@ extension GrpcReflectionV1.ExtensionNumberResponse {
     @inlinable public init(raw: UnsafePointer<Grpc__Reflection__V1__ExtensionNumberResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(10)
+      martlet_internal_message_at(11)
     }
 
     @inlinable public var baseTypeName: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.base_type_name.data, count: raw.pointee.base_type_name.len) }
@@ -462,7 +462,7 @@ extension GrpcReflectionV1.ListServiceResponse {
     @inlinable public init(raw: UnsafePointer<Grpc__Reflection__V1__ListServiceResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(13)
+      martlet_internal_message_at(14)
     }
 
     @inlinable public var service: RepeatedView<GrpcReflectionV1.ServiceResponse.View> {
@@ -520,7 +520,7 @@ extension GrpcReflectionV1.ServiceResponse {
     @inlinable public init(raw: UnsafePointer<Grpc__Reflection__V1__ServiceResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(16)
+      martlet_internal_message_at(17)
     }
 
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
@@ -578,7 +578,7 @@ extension GrpcReflectionV1.ErrorResponse {
     @inlinable public init(raw: UnsafePointer<Grpc__Reflection__V1__ErrorResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(9)
+      martlet_internal_message_at(10)
     }
 
     @inlinable public var errorCode: Int32 { raw.pointee.error_code }

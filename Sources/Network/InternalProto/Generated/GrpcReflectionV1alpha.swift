@@ -57,7 +57,7 @@ extension GrpcReflectionV1alpha.ServerReflectionRequest {
     @inlinable public init(raw: UnsafePointer<Grpc__Reflection__V1alpha__ServerReflectionRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(22)
+      martlet_internal_message_at(23)
     }
 
     @inlinable public var host: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.host.data, count: raw.pointee.host.len) }
@@ -162,7 +162,7 @@ extension GrpcReflectionV1alpha.ExtensionRequest {
     @inlinable public init(raw: UnsafePointer<Grpc__Reflection__V1alpha__ExtensionRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(19)
+      martlet_internal_message_at(20)
     }
 
     @inlinable public var containingType: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.containing_type.data, count: raw.pointee.containing_type.len) }
@@ -236,7 +236,7 @@ extension GrpcReflectionV1alpha.ServerReflectionResponse {
     @inlinable public init(raw: UnsafePointer<Grpc__Reflection__V1alpha__ServerReflectionResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(23)
+      martlet_internal_message_at(24)
     }
 
     @inlinable public var validHost: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.valid_host.data, count: raw.pointee.valid_host.len) }
@@ -339,7 +339,7 @@ extension GrpcReflectionV1alpha.FileDescriptorResponse {
     @inlinable public init(raw: UnsafePointer<Grpc__Reflection__V1alpha__FileDescriptorResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(20)
+      martlet_internal_message_at(21)
     }
 
     @inlinable public var fileDescriptorProto: RepeatedBytesView {
@@ -400,7 +400,7 @@ extension GrpcReflectionV1alpha.ExtensionNumberResponse {
     @inlinable public init(raw: UnsafePointer<Grpc__Reflection__V1alpha__ExtensionNumberResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(18)
+      martlet_internal_message_at(19)
     }
 
     @inlinable public var baseTypeName: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.base_type_name.data, count: raw.pointee.base_type_name.len) }
@@ -462,7 +462,7 @@ extension GrpcReflectionV1alpha.ListServiceResponse {
     @inlinable public init(raw: UnsafePointer<Grpc__Reflection__V1alpha__ListServiceResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(21)
+      martlet_internal_message_at(22)
     }
 
     @inlinable public var service: RepeatedView<GrpcReflectionV1alpha.ServiceResponse.View> {
@@ -520,7 +520,7 @@ extension GrpcReflectionV1alpha.ServiceResponse {
     @inlinable public init(raw: UnsafePointer<Grpc__Reflection__V1alpha__ServiceResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(24)
+      martlet_internal_message_at(25)
     }
 
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
@@ -578,7 +578,7 @@ extension GrpcReflectionV1alpha.ErrorResponse {
     @inlinable public init(raw: UnsafePointer<Grpc__Reflection__V1alpha__ErrorResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(17)
+      martlet_internal_message_at(18)
     }
 
     @inlinable public var errorCode: Int32 { raw.pointee.error_code }

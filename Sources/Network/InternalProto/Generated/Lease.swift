@@ -48,7 +48,7 @@ extension Leasepb.Lease {
     @inlinable public init(raw: UnsafePointer<Leasepb__Lease>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(25)
+      martlet_internal_message_at(26)
     }
 
     @inlinable public var id: Int64 { raw.pointee.id }
@@ -111,7 +111,7 @@ extension Leasepb.LeaseInternalRequest {
     @inlinable public init(raw: UnsafePointer<Leasepb__LeaseInternalRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(26)
+      martlet_internal_message_at(27)
     }
 
     @inlinable public var leaseTimeToLiveRequest: Etcdserverpb.LeaseTimeToLiveRequest.View? {
@@ -169,7 +169,7 @@ extension Leasepb.LeaseInternalResponse {
     @inlinable public init(raw: UnsafePointer<Leasepb__LeaseInternalResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(27)
+      martlet_internal_message_at(28)
     }
 
     @inlinable public var leaseTimeToLiveResponse: Etcdserverpb.LeaseTimeToLiveResponse.View? {

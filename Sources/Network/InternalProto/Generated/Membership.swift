@@ -53,7 +53,7 @@ extension Membershippb.RaftAttributes {
     @inlinable public init(raw: UnsafePointer<Membershippb__RaftAttributes>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(66)
+      martlet_internal_message_at(73)
     }
 
     @inlinable public var peerURLs: RepeatedBytesView {
@@ -128,7 +128,7 @@ extension Membershippb.Attributes {
     @inlinable public init(raw: UnsafePointer<Membershippb__Attributes>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(61)
+      martlet_internal_message_at(68)
     }
 
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
@@ -196,7 +196,7 @@ extension Membershippb.Member {
     @inlinable public init(raw: UnsafePointer<Membershippb__Member>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(65)
+      martlet_internal_message_at(72)
     }
 
     @inlinable public var id: UInt64 { raw.pointee.id }
@@ -265,7 +265,7 @@ extension Membershippb.ClusterVersionSetRequest {
     @inlinable public init(raw: UnsafePointer<Membershippb__ClusterVersionSetRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(63)
+      martlet_internal_message_at(70)
     }
 
     @inlinable public var ver: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.ver.data, count: raw.pointee.ver.len) }
@@ -323,7 +323,7 @@ extension Membershippb.ClusterMemberAttrSetRequest {
     @inlinable public init(raw: UnsafePointer<Membershippb__ClusterMemberAttrSetRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(62)
+      martlet_internal_message_at(69)
     }
 
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
@@ -388,7 +388,7 @@ extension Membershippb.DowngradeInfoSetRequest {
     @inlinable public init(raw: UnsafePointer<Membershippb__DowngradeInfoSetRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(64)
+      martlet_internal_message_at(71)
     }
 
     @inlinable public var enabled: Bool { raw.pointee.enabled != 0 }

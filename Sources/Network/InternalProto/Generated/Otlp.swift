@@ -42,7 +42,7 @@ extension Otlp.ExportTraceServiceRequest {
     @inlinable public init(raw: UnsafePointer<Otlp__ExportTraceServiceRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(69)
+      martlet_internal_message_at(76)
     }
 
     @inlinable public var resourceSpans: RepeatedView<Otlp.ResourceSpans.View> {
@@ -100,7 +100,7 @@ extension Otlp.ExportTraceServiceResponse {
     @inlinable public init(raw: UnsafePointer<Otlp__ExportTraceServiceResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(70)
+      martlet_internal_message_at(77)
     }
 
     @inlinable public var partialSuccess: Otlp.ExportTracePartialSuccess.View? {
@@ -158,7 +158,7 @@ extension Otlp.ExportTracePartialSuccess {
     @inlinable public init(raw: UnsafePointer<Otlp__ExportTracePartialSuccess>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(68)
+      martlet_internal_message_at(75)
     }
 
     @inlinable public var rejectedSpans: Int64 { raw.pointee.rejected_spans }
@@ -216,7 +216,7 @@ extension Otlp.ResourceSpans {
     @inlinable public init(raw: UnsafePointer<Otlp__ResourceSpans>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(74)
+      martlet_internal_message_at(81)
     }
 
     @inlinable public var resource: Otlp.Resource.View? {
@@ -281,7 +281,7 @@ extension Otlp.Resource {
     @inlinable public init(raw: UnsafePointer<Otlp__Resource>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(73)
+      martlet_internal_message_at(80)
     }
 
     @inlinable public var attributes: RepeatedView<Otlp.KeyValue.View> {
@@ -342,7 +342,7 @@ extension Otlp.ScopeSpans {
     @inlinable public init(raw: UnsafePointer<Otlp__ScopeSpans>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(75)
+      martlet_internal_message_at(82)
     }
 
     @inlinable public var scope: Otlp.InstrumentationScope.View? {
@@ -410,7 +410,7 @@ extension Otlp.InstrumentationScope {
     @inlinable public init(raw: UnsafePointer<Otlp__InstrumentationScope>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(71)
+      martlet_internal_message_at(78)
     }
 
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
@@ -536,7 +536,7 @@ extension Otlp.Span {
     @inlinable public init(raw: UnsafePointer<Otlp__Span>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(76)
+      martlet_internal_message_at(83)
     }
 
     @inlinable public var traceID: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.trace_id.data, count: raw.pointee.trace_id.len) }
@@ -669,7 +669,7 @@ extension Otlp.Status {
     @inlinable public init(raw: UnsafePointer<Otlp__Status>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(77)
+      martlet_internal_message_at(84)
     }
 
     @inlinable public var message: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.message.data, count: raw.pointee.message.len) }
@@ -731,7 +731,7 @@ extension Otlp.KeyValue {
     @inlinable public init(raw: UnsafePointer<Otlp__KeyValue>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(72)
+      martlet_internal_message_at(79)
     }
 
     @inlinable public var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.key.data, count: raw.pointee.key.len) }
@@ -801,7 +801,7 @@ extension Otlp.AnyValue {
     @inlinable public init(raw: UnsafePointer<Otlp__AnyValue>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(67)
+      martlet_internal_message_at(74)
     }
 
     /// The fields of oneof `value`.

@@ -42,7 +42,7 @@ extension Martletpb.RaftBatch {
     @inlinable public init(raw: UnsafePointer<Martletpb__RaftBatch>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(55)
+      martlet_internal_message_at(58)
     }
 
     @inlinable public var messages: RepeatedView<Raftpb.Message.View> {
@@ -72,16 +72,14 @@ extension Martletpb {
     public var protocolVersion: UInt64 = 0
     public var serverVersion: String = ""
     /// The highest feature level that the member supports, and the one to which it lets the cluster rise.
-    /// Releases up to 0.2.0 send neither, which means level 1.
     public var supportedLevel: UInt64 = 0
     public var offeredLevel: UInt64 = 0
     /// The value of --leader-priority.
     public var leaderPriority: Int64 = 0
     /// A random number that distinguishes the process from others with the same member ID, as on a cloned disk.
-    /// Callers send theirs as martlet-instance. Releases up to 0.3.0 send neither.
+    /// Callers send theirs as martlet-instance.
     public var instance: UInt64 = 0
-    /// Callers send theirs as martlet-holder, in hexadecimal and with only `lineage` and `own`. Releases up to 0.4.0
-    /// send neither.
+    /// Callers send theirs as martlet-holder, in hexadecimal and with only `lineage` and `own`.
     public var holders: Martletpb.HolderTable? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -131,7 +129,7 @@ extension Martletpb.PeerGreeting {
     @inlinable public init(raw: UnsafePointer<Martletpb__PeerGreeting>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(54)
+      martlet_internal_message_at(57)
     }
 
     @inlinable public var clusterID: UInt64 { raw.pointee.cluster_id }
@@ -143,7 +141,6 @@ extension Martletpb.PeerGreeting {
     @inlinable public var serverVersion: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.server_version.data, count: raw.pointee.server_version.len) }
 
     /// The highest feature level that the member supports, and the one to which it lets the cluster rise.
-    /// Releases up to 0.2.0 send neither, which means level 1.
     @inlinable public var supportedLevel: UInt64 { raw.pointee.supported_level }
 
     @inlinable public var offeredLevel: UInt64 { raw.pointee.offered_level }
@@ -152,11 +149,10 @@ extension Martletpb.PeerGreeting {
     @inlinable public var leaderPriority: Int64 { raw.pointee.leader_priority }
 
     /// A random number that distinguishes the process from others with the same member ID, as on a cloned disk.
-    /// Callers send theirs as martlet-instance. Releases up to 0.3.0 send neither.
+    /// Callers send theirs as martlet-instance.
     @inlinable public var instance: UInt64 { raw.pointee.instance }
 
-    /// Callers send theirs as martlet-holder, in hexadecimal and with only `lineage` and `own`. Releases up to 0.4.0
-    /// send neither.
+    /// Callers send theirs as martlet-holder, in hexadecimal and with only `lineage` and `own`.
     @inlinable public var holders: Martletpb.HolderTable.View? {
       guard let pointer = raw.pointee.holders else { return nil }
       return Martletpb.HolderTable.View(raw: pointer)
@@ -240,7 +236,7 @@ extension Martletpb.Holder {
     @inlinable public init(raw: UnsafePointer<Martletpb__Holder>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(43)
+      martlet_internal_message_at(45)
     }
 
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
@@ -323,7 +319,7 @@ extension Martletpb.HolderTable {
     @inlinable public init(raw: UnsafePointer<Martletpb__HolderTable>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(45)
+      martlet_internal_message_at(47)
     }
 
     /// Separates clusters that have the same ID because one is a copy of the other. 1 for the original; 0 while a new
@@ -416,7 +412,7 @@ extension Martletpb.SnapshotChunk {
     @inlinable public init(raw: UnsafePointer<Martletpb__SnapshotChunk>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(57)
+      martlet_internal_message_at(60)
     }
 
     /// In the first part only: what Raft says of it.
@@ -497,7 +493,7 @@ extension Martletpb.SnapshotProgress {
     @inlinable public init(raw: UnsafePointer<Martletpb__SnapshotProgress>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(58)
+      martlet_internal_message_at(61)
     }
 
     @inlinable public var receivedBytes: UInt64 { raw.pointee.received_bytes }
@@ -556,7 +552,7 @@ extension Martletpb.LeaseRenewRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(46)
+      martlet_internal_message_at(48)
     }
 
     @inlinable public var iDs: UnsafeBufferPointer<Int64> {
@@ -614,7 +610,7 @@ extension Martletpb.LeaseRenewResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(47)
+      martlet_internal_message_at(49)
     }
 
     @inlinable public var renewals: RepeatedView<Martletpb.LeaseRenewal.View> {
@@ -675,7 +671,7 @@ extension Martletpb.LeaseRenewal {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewal>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(48)
+      martlet_internal_message_at(50)
     }
 
     @inlinable public var id: Int64 { raw.pointee.id }
@@ -741,7 +737,7 @@ extension Martletpb.ClusterStateRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterStateRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(34)
+      martlet_internal_message_at(36)
     }
 
     @inlinable public var clusterID: UInt64 { raw.pointee.cluster_id }
@@ -840,7 +836,7 @@ extension Martletpb.HolderReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__HolderReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(44)
+      martlet_internal_message_at(46)
     }
 
     @inlinable public var holders: Martletpb.HolderTable.View? {
@@ -916,15 +912,15 @@ extension Martletpb {
     /// Nobody's ID when there is no leader.
     public var leaderID: UInt64 = 0
     public var appliedIndex: UInt64 = 0
-    /// Nanoseconds since 1970 by the clock of who answers. The first releases do not say: 0.
+    /// Nanoseconds since 1970 by the clock of who answers.
     public var clock: Int64 = 0
     /// Absent unless the member took over an etcd's data directory.
     public var v2Offer: Martletpb.V2Offer? = nil
     /// The connected peers that the member has reached at a URL which the member table lacks.
     public var locations: [Martletpb.MemberLocation] = []
-    /// The response to a request with a claim. Absent in releases up to 0.4.0.
+    /// The response to a request with a claim.
     public var holderReport: Martletpb.HolderReport? = nil
-    /// The connected peers to which the member's round trips are fast. Empty in releases up to 0.6.0.
+    /// The connected peers to which the member's round trips are fast.
     public var nearPeerIDs: [UInt64] = []
     /// The setting `require-encryption`: a member without a key must not start for the first time.
     public var requiresEncryption: Bool = false
@@ -986,7 +982,7 @@ extension Martletpb.ClusterStateResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterStateResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(35)
+      martlet_internal_message_at(37)
     }
 
     @inlinable public var clusterID: UInt64 { raw.pointee.cluster_id }
@@ -1012,7 +1008,7 @@ extension Martletpb.ClusterStateResponse {
 
     @inlinable public var appliedIndex: UInt64 { raw.pointee.applied_index }
 
-    /// Nanoseconds since 1970 by the clock of who answers. The first releases do not say: 0.
+    /// Nanoseconds since 1970 by the clock of who answers.
     @inlinable public var clock: Int64 { raw.pointee.clock }
 
     /// Absent unless the member took over an etcd's data directory.
@@ -1026,13 +1022,13 @@ extension Martletpb.ClusterStateResponse {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.locations), count: raw.pointee.n_locations)
     }
 
-    /// The response to a request with a claim. Absent in releases up to 0.4.0.
+    /// The response to a request with a claim.
     @inlinable public var holderReport: Martletpb.HolderReport.View? {
       guard let pointer = raw.pointee.holder_report else { return nil }
       return Martletpb.HolderReport.View(raw: pointer)
     }
 
-    /// The connected peers to which the member's round trips are fast. Empty in releases up to 0.6.0.
+    /// The connected peers to which the member's round trips are fast.
     @inlinable public var nearPeerIDs: UnsafeBufferPointer<UInt64> {
       UnsafeBufferPointer(reading: UnsafeRawPointer(raw.pointee.near_peer_ids), count: raw.pointee.n_near_peer_ids)
     }
@@ -1124,7 +1120,7 @@ extension Martletpb.MemberLocation {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberLocation>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(51)
+      martlet_internal_message_at(53)
     }
 
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
@@ -1194,7 +1190,7 @@ extension Martletpb.V2Offer {
     @inlinable public init(raw: UnsafePointer<Martletpb__V2Offer>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(60)
+      martlet_internal_message_at(67)
     }
 
     /// The last entry of etcd's log that the copy includes.
@@ -1266,7 +1262,7 @@ extension Martletpb.AppliedEntriesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__AppliedEntriesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(28)
+      martlet_internal_message_at(29)
     }
 
     @inlinable public var after: UInt64 { raw.pointee.after }
@@ -1333,7 +1329,7 @@ extension Martletpb.AppliedEntriesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__AppliedEntriesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(29)
+      martlet_internal_message_at(30)
     }
 
     @inlinable public var entries: RepeatedView<Raftpb.Entry.View> {
@@ -1371,7 +1367,7 @@ extension Martletpb {
     public var index: UInt64 = 0
     /// The index of the snapshot that seeded the callee, if a comparison has confirmed it; otherwise 0.
     public var confirmedIndex: UInt64 = 0
-    /// Whether that comparison has included the stores. Release 0.4.0 compares only the entries, which confirms nothing.
+    /// Whether that comparison has included the stores. The entries alone confirm nothing.
     public var isStoreCompared: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1409,7 +1405,7 @@ extension Martletpb.HashAtIndexRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__HashAtIndexRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(41)
+      martlet_internal_message_at(43)
     }
 
     @inlinable public var index: UInt64 { raw.pointee.index }
@@ -1417,7 +1413,7 @@ extension Martletpb.HashAtIndexRequest {
     /// The index of the snapshot that seeded the callee, if a comparison has confirmed it; otherwise 0.
     @inlinable public var confirmedIndex: UInt64 { raw.pointee.confirmed_index }
 
-    /// Whether that comparison has included the stores. Release 0.4.0 compares only the entries, which confirms nothing.
+    /// Whether that comparison has included the stores. The entries alone confirm nothing.
     @inlinable public var isStoreCompared: Bool { raw.pointee.is_store_compared != 0 }
   }
 }
@@ -1446,7 +1442,7 @@ extension Martletpb {
     public var hash: UInt64 = 0
     public var isKnown: Bool = false
     /// The index of the snapshot that the member's data was copied from, until a comparison has confirmed that copy;
-    /// otherwise 0. Releases up to 0.3.0 always send 0.
+    /// otherwise 0.
     public var seedIndex: UInt64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1486,7 +1482,7 @@ extension Martletpb.HashAtIndexResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__HashAtIndexResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(42)
+      martlet_internal_message_at(44)
     }
 
     @inlinable public var index: UInt64 { raw.pointee.index }
@@ -1496,7 +1492,7 @@ extension Martletpb.HashAtIndexResponse {
     @inlinable public var isKnown: Bool { raw.pointee.is_known != 0 }
 
     /// The index of the snapshot that the member's data was copied from, until a comparison has confirmed that copy;
-    /// otherwise 0. Releases up to 0.3.0 always send 0.
+    /// otherwise 0.
     @inlinable public var seedIndex: UInt64 { raw.pointee.seed_index }
   }
 }
@@ -1561,7 +1557,7 @@ extension Martletpb.DelegatedRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__DelegatedRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(39)
+      martlet_internal_message_at(41)
     }
 
     @inlinable public var actor: Martletpb.Actor.View? {
@@ -1636,7 +1632,7 @@ extension Martletpb.DelegatedResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__DelegatedResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(40)
+      martlet_internal_message_at(42)
     }
 
     @inlinable public var invite: Martletpb.InviteResponse.View? {
@@ -1692,7 +1688,7 @@ extension Martletpb.MemberReportRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberReportRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(52)
+      martlet_internal_message_at(54)
     }
   }
 }
@@ -1746,7 +1742,7 @@ extension Martletpb.MemberSettingsRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberSettingsRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(53)
+      martlet_internal_message_at(55)
     }
 
     @inlinable public var version: UInt64 { raw.pointee.version }
@@ -1810,7 +1806,7 @@ extension Martletpb.CheckSettingResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__CheckSettingResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(33)
+      martlet_internal_message_at(35)
     }
 
     /// Why the member could not use the value; empty if it could.

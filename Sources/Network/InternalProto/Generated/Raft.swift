@@ -225,7 +225,7 @@ extension Raftpb.Entry {
     @inlinable public init(raw: UnsafePointer<Raftpb__Entry>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(82)
+      martlet_internal_message_at(89)
     }
 
     @inlinable public var term: UInt64 { raw.pointee.term }
@@ -298,7 +298,7 @@ extension Raftpb.SnapshotMetadata {
     @inlinable public init(raw: UnsafePointer<Raftpb__SnapshotMetadata>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(86)
+      martlet_internal_message_at(93)
     }
 
     @inlinable public var confState: Raftpb.ConfState.View? {
@@ -367,7 +367,7 @@ extension Raftpb.Snapshot {
     @inlinable public init(raw: UnsafePointer<Raftpb__Snapshot>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(85)
+      martlet_internal_message_at(92)
     }
 
     @inlinable public var data: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.data.data, count: raw.pointee.data.len) }
@@ -471,7 +471,7 @@ extension Raftpb.Message {
     @inlinable public init(raw: UnsafePointer<Raftpb__Message>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(84)
+      martlet_internal_message_at(91)
     }
 
     @inlinable public var type: Raftpb.MessageType { Raftpb.MessageType(rawValue: Int32(bitPattern: raw.pointee.type.rawValue)) }
@@ -596,7 +596,7 @@ extension Raftpb.HardState {
     @inlinable public init(raw: UnsafePointer<Raftpb__HardState>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(83)
+      martlet_internal_message_at(90)
     }
 
     @inlinable public var term: UInt64 { raw.pointee.term }
@@ -674,7 +674,7 @@ extension Raftpb.ConfState {
     @inlinable public init(raw: UnsafePointer<Raftpb__ConfState>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(81)
+      martlet_internal_message_at(88)
     }
 
     @inlinable public var voters: UnsafeBufferPointer<UInt64> {
@@ -769,7 +769,7 @@ extension Raftpb.ConfChange {
     @inlinable public init(raw: UnsafePointer<Raftpb__ConfChange>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(78)
+      martlet_internal_message_at(85)
     }
 
     @inlinable public var type: Raftpb.ConfChangeType { Raftpb.ConfChangeType(rawValue: Int32(bitPattern: raw.pointee.type.rawValue)) }
@@ -839,7 +839,7 @@ extension Raftpb.ConfChangeSingle {
     @inlinable public init(raw: UnsafePointer<Raftpb__ConfChangeSingle>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(79)
+      martlet_internal_message_at(86)
     }
 
     @inlinable public var type: Raftpb.ConfChangeType { Raftpb.ConfChangeType(rawValue: Int32(bitPattern: raw.pointee.type.rawValue)) }
@@ -904,7 +904,7 @@ extension Raftpb.ConfChangeV2 {
     @inlinable public init(raw: UnsafePointer<Raftpb__ConfChangeV2>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(80)
+      martlet_internal_message_at(87)
     }
 
     @inlinable public var transition: Raftpb.ConfChangeTransition { Raftpb.ConfChangeTransition(rawValue: Int32(bitPattern: raw.pointee.transition.rawValue)) }

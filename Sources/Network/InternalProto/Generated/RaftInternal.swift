@@ -53,7 +53,7 @@ extension Etcdserverpb.RequestHeader {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__RequestHeader>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(8)
+      martlet_internal_message_at(9)
     }
 
     @inlinable public var id: UInt64 { raw.pointee.id }
@@ -708,7 +708,7 @@ extension Etcdserverpb {
     public var hashes: [Etcdserverpb.MemberHash] = []
     /// The member whose data an operator has chosen to keep, in place of a majority; otherwise 0.
     public var keptMemberID: UInt64 = 0
-    /// With a revision: the applied index of the comparing member when it began. Releases up to 0.4.0 omit and ignore it.
+    /// With a revision: the applied index of the comparing member when it began.
     public var appliedIndex: UInt64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -775,7 +775,7 @@ extension Etcdserverpb.CorruptionReport {
     /// The member whose data an operator has chosen to keep, in place of a majority; otherwise 0.
     @inlinable public var keptMemberID: UInt64 { raw.pointee.kept_member_id }
 
-    /// With a revision: the applied index of the comparing member when it began. Releases up to 0.4.0 omit and ignore it.
+    /// With a revision: the applied index of the comparing member when it began.
     @inlinable public var appliedIndex: UInt64 { raw.pointee.applied_index }
   }
 }
@@ -1074,6 +1074,134 @@ extension Etcdserverpb.InternalAuthenticateRequest: WireMessage {
     raw.pointee.name = arena.copy(name)
     raw.pointee.password = arena.copy(password)
     raw.pointee.simple_token = arena.copy(simpleToken)
+    return raw
+  }
+}
+
+extension Etcdserverpb {
+  /// The context of a configuration entry. It follows the ID and the header of an InternalRaftRequest if a call waits for it.
+  public struct MembershipChangeRequest: MartletProto.Message {
+    /// The most learners that the proposer allows; 0 for any number.
+    public var learnersMax: UInt64 = 0
+    /// The ID of a member that is added was computed by the proposer.
+    public var memberID: UInt64 = 0
+    /// One of the fields of `request`, if any.
+    public var request: Etcdserverpb.MembershipChangeRequest.Request? = nil
+
+    /// The fields of oneof `request`.
+    public enum Request: Hashable, Sendable {
+      case add(Etcdserverpb.MemberAddRequest)
+      /// Empty.
+      case remove(Etcdserverpb.MemberRemoveRequest)
+      case update(Etcdserverpb.MemberUpdateRequest)
+      /// Empty.
+      case promote(Etcdserverpb.MemberPromoteRequest)
+      case addNamed(Membershippb.RaftAttributes)
+    }
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      learnersMax: UInt64 = 0,
+      memberID: UInt64 = 0,
+      request: Etcdserverpb.MembershipChangeRequest.Request? = nil
+    ) {
+      self.learnersMax = learnersMax
+      self.memberID = memberID
+      self.request = request
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "etcdserverpb.MembershipChangeRequest" }
+  }
+}
+
+extension Etcdserverpb.MembershipChangeRequest {
+  /// A decoded `etcdserverpb.MembershipChangeRequest` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Etcdserverpb__MembershipChangeRequest>
+
+    @inlinable public init(raw: UnsafePointer<Etcdserverpb__MembershipChangeRequest>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_internal_message_at(8)
+    }
+
+    /// The most learners that the proposer allows; 0 for any number.
+    @inlinable public var learnersMax: UInt64 { raw.pointee.learners_max }
+
+    /// The ID of a member that is added was computed by the proposer.
+    @inlinable public var memberID: UInt64 { raw.pointee.member_id }
+
+    /// The fields of oneof `request`.
+    public enum Request {
+      case add(Etcdserverpb.MemberAddRequest.View)
+      case remove(Etcdserverpb.MemberRemoveRequest.View)
+      case update(Etcdserverpb.MemberUpdateRequest.View)
+      case promote(Etcdserverpb.MemberPromoteRequest.View)
+      case addNamed(Membershippb.RaftAttributes.View)
+    }
+
+    @inlinable public var request: Request? {
+      switch raw.pointee.request_case.rawValue {
+      case 2010: .add(Etcdserverpb.MemberAddRequest.View(raw: raw.pointee.add))
+      case 2011: .remove(Etcdserverpb.MemberRemoveRequest.View(raw: raw.pointee.remove))
+      case 2012: .update(Etcdserverpb.MemberUpdateRequest.View(raw: raw.pointee.update))
+      case 2013: .promote(Etcdserverpb.MemberPromoteRequest.View(raw: raw.pointee.promote))
+      case 2014: .addNamed(Membershippb.RaftAttributes.View(raw: raw.pointee.add_named))
+      default: nil
+      }
+    }
+  }
+}
+
+extension Etcdserverpb.MembershipChangeRequest: WireMessage {
+  package init(_ view: View) {
+    learnersMax = view.learnersMax
+    memberID = view.memberID
+    request =
+      switch view.request {
+      case .add(let value)?: .add(Etcdserverpb.MemberAddRequest(value))
+      case .remove(let value)?: .remove(Etcdserverpb.MemberRemoveRequest(value))
+      case .update(let value)?: .update(Etcdserverpb.MemberUpdateRequest(value))
+      case .promote(let value)?: .promote(Etcdserverpb.MemberPromoteRequest(value))
+      case .addNamed(let value)?: .addNamed(Membershippb.RaftAttributes(value))
+      case nil: nil
+      }
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Etcdserverpb__MembershipChangeRequest> {
+    let raw = arena.make(View.self)
+    raw.pointee.learners_max = learnersMax
+    raw.pointee.member_id = memberID
+    switch request {
+    case .add(let value)?:
+      raw.pointee.request_case = Etcdserverpb__MembershipChangeRequest__RequestCase(rawValue: 2010)
+      raw.pointee.add = value.build(in: arena)
+    case .remove(let value)?:
+      raw.pointee.request_case = Etcdserverpb__MembershipChangeRequest__RequestCase(rawValue: 2011)
+      raw.pointee.remove = value.build(in: arena)
+    case .update(let value)?:
+      raw.pointee.request_case = Etcdserverpb__MembershipChangeRequest__RequestCase(rawValue: 2012)
+      raw.pointee.update = value.build(in: arena)
+    case .promote(let value)?:
+      raw.pointee.request_case = Etcdserverpb__MembershipChangeRequest__RequestCase(rawValue: 2013)
+      raw.pointee.promote = value.build(in: arena)
+    case .addNamed(let value)?:
+      raw.pointee.request_case = Etcdserverpb__MembershipChangeRequest__RequestCase(rawValue: 2014)
+      raw.pointee.add_named = value.build(in: arena)
+    case nil: break
+    }
     return raw
   }
 }

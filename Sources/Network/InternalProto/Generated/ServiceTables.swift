@@ -341,7 +341,7 @@ extension ServiceDescriptor {
     ])
 
   /// Manages the certificates, join tokens and certificate authorities of a cluster created by `martlet init`. Requires
-  /// the root role and feature level 7. In a cluster that was started with etcd's flags, every call fails with
+  /// the root role. In a cluster that was started with etcd's flags, every call fails with
   /// `FAILED_PRECONDITION`.
   package static let credentials = ServiceDescriptor(
     name: "martletpb.Credentials",
@@ -598,7 +598,7 @@ extension ServiceDescriptor {
   /// 
   /// The metadata of every call says who calls whom: martlet-cluster, martlet-from and martlet-to, IDs in
   /// hexadecimal, martlet-protocol, a number, and martlet-version. ClusterState answers without them.
-  /// martlet-level is the highest feature level that the caller supports; 1 when it is missing.
+  /// martlet-level is the highest feature level that the caller supports.
   package static let peer = ServiceDescriptor(
     name: "martletpb.Peer",
     methods: [

@@ -19,6 +19,8 @@ extension Martletpb {
     public var clusterID: UInt64 = 0
     /// The size of the store that a base snapshot was taken from.
     public var storeBytes: Int64 = 0
+    /// In an encrypted base snapshot, the earlier keys that older ones need.
+    public var formerKeys: [[UInt8]] = []
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -27,7 +29,8 @@ extension Martletpb {
       featureLevel: UInt64 = 0,
       release: String = "",
       clusterID: UInt64 = 0,
-      storeBytes: Int64 = 0
+      storeBytes: Int64 = 0,
+      formerKeys: [[UInt8]] = []
     ) {
       self.start = start
       self.end = end
@@ -35,6 +38,7 @@ extension Martletpb {
       self.release = release
       self.clusterID = clusterID
       self.storeBytes = storeBytes
+      self.formerKeys = formerKeys
     }
 
     public init() {}
@@ -61,7 +65,7 @@ extension Martletpb.BackupDescription {
     @inlinable public init(raw: UnsafePointer<Martletpb__BackupDescription>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(30)
+      martlet_internal_message_at(32)
     }
 
     /// The state before a segment's first entry. Absent in a base snapshot.
@@ -85,6 +89,11 @@ extension Martletpb.BackupDescription {
 
     /// The size of the store that a base snapshot was taken from.
     @inlinable public var storeBytes: Int64 { raw.pointee.store_bytes }
+
+    /// In an encrypted base snapshot, the earlier keys that older ones need.
+    @inlinable public var formerKeys: RepeatedBytesView {
+      RepeatedBytesView(base: raw.pointee.former_keys, count: raw.pointee.n_former_keys)
+    }
   }
 }
 
@@ -96,6 +105,7 @@ extension Martletpb.BackupDescription: WireMessage {
     release = String(decoding: view.release, as: UTF8.self)
     clusterID = view.clusterID
     storeBytes = view.storeBytes
+    formerKeys = view.formerKeys.map { [UInt8]($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__BackupDescription> {
@@ -106,6 +116,8 @@ extension Martletpb.BackupDescription: WireMessage {
     raw.pointee.release = arena.copy(release)
     raw.pointee.cluster_id = clusterID
     raw.pointee.store_bytes = storeBytes
+    raw.pointee.n_former_keys = formerKeys.count
+    raw.pointee.former_keys = arena.copy(formerKeys)
     return raw
   }
 }
@@ -191,7 +203,7 @@ extension Martletpb.BackupRecord {
     @inlinable public init(raw: UnsafePointer<Martletpb__BackupRecord>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(31)
+      martlet_internal_message_at(33)
     }
 
     /// The term of the leader that wrote it. It has no effect in an entry of another term.
@@ -316,7 +328,7 @@ extension Martletpb.BackupWriter {
     @inlinable public init(raw: UnsafePointer<Martletpb__BackupWriter>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(32)
+      martlet_internal_message_at(34)
     }
 
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
@@ -401,7 +413,7 @@ extension Martletpb.CredentialTable {
     @inlinable public init(raw: UnsafePointer<Martletpb__CredentialTable>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(38)
+      martlet_internal_message_at(40)
     }
 
     @inlinable public var authorities: Martletpb.AuthorityState.View? {
@@ -510,7 +522,7 @@ extension Martletpb.UserRevocation {
     @inlinable public init(raw: UnsafePointer<Martletpb__UserRevocation>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(59)
+      martlet_internal_message_at(64)
     }
 
     @inlinable public var user: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.user.data, count: raw.pointee.user.len) }
@@ -584,7 +596,7 @@ extension Martletpb.MemberEpoch {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberEpoch>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(50)
+      martlet_internal_message_at(52)
     }
 
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
@@ -676,7 +688,7 @@ extension Martletpb.CredentialReceipt {
     @inlinable public init(raw: UnsafePointer<Martletpb__CredentialReceipt>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(37)
+      martlet_internal_message_at(39)
     }
 
     @inlinable public var id: UInt64 { raw.pointee.id }
@@ -776,7 +788,7 @@ extension Martletpb.CredentialChange {
     @inlinable public init(raw: UnsafePointer<Martletpb__CredentialChange>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(36)
+      martlet_internal_message_at(38)
     }
 
     /// A random number. A repetition of the change has no effect.
@@ -899,7 +911,7 @@ extension Martletpb.LimitTable {
     @inlinable public init(raw: UnsafePointer<Martletpb__LimitTable>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(49)
+      martlet_internal_message_at(51)
     }
 
     @inlinable public var limits: RepeatedView<Martletpb.Limit.View> {
@@ -961,7 +973,7 @@ extension Martletpb.SettingTable {
     @inlinable public init(raw: UnsafePointer<Martletpb__SettingTable>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_internal_message_at(56)
+      martlet_internal_message_at(59)
     }
 
     @inlinable public var settings: RepeatedView<Martletpb.Setting.View> {
@@ -984,6 +996,561 @@ extension Martletpb.SettingTable: WireMessage {
     raw.pointee.n_settings = settings.count
     raw.pointee.settings = arena.copy(settings)
     raw.pointee.version = version
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// The stored form of the cluster's members. Equal tables have equal bytes.
+  public struct MemberTable: MartletProto.Message {
+    public var clusterID: UInt64 = 0
+    /// Both lists are in ascending order of IDs.
+    public var members: [Martletpb.StoredMember] = []
+    public var removedIDs: [UInt64] = []
+    /// Empty until it is known.
+    public var clusterVersion: String = ""
+    /// Always 1. It is the last field, so a truncated table lacks it.
+    public var formatVersion: UInt64 = 0
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      clusterID: UInt64 = 0,
+      members: [Martletpb.StoredMember] = [],
+      removedIDs: [UInt64] = [],
+      clusterVersion: String = "",
+      formatVersion: UInt64 = 0
+    ) {
+      self.clusterID = clusterID
+      self.members = members
+      self.removedIDs = removedIDs
+      self.clusterVersion = clusterVersion
+      self.formatVersion = formatVersion
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.MemberTable" }
+  }
+}
+
+extension Martletpb.MemberTable {
+  /// A decoded `martletpb.MemberTable` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__MemberTable>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__MemberTable>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_internal_message_at(56)
+    }
+
+    @inlinable public var clusterID: UInt64 { raw.pointee.cluster_id }
+
+    /// Both lists are in ascending order of IDs.
+    @inlinable public var members: RepeatedView<Martletpb.StoredMember.View> {
+      RepeatedView(base: UnsafeRawPointer(raw.pointee.members), count: raw.pointee.n_members)
+    }
+
+    @inlinable public var removedIDs: UnsafeBufferPointer<UInt64> {
+      UnsafeBufferPointer(reading: UnsafeRawPointer(raw.pointee.removed_ids), count: raw.pointee.n_removed_ids)
+    }
+
+    /// Empty until it is known.
+    @inlinable public var clusterVersion: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.cluster_version.data, count: raw.pointee.cluster_version.len) }
+
+    /// Always 1. It is the last field, so a truncated table lacks it.
+    @inlinable public var formatVersion: UInt64 { raw.pointee.format_version }
+  }
+}
+
+extension Martletpb.MemberTable: WireMessage {
+  package init(_ view: View) {
+    clusterID = view.clusterID
+    members = view.members.map { Martletpb.StoredMember($0) }
+    removedIDs = Array(view.removedIDs)
+    clusterVersion = String(decoding: view.clusterVersion, as: UTF8.self)
+    formatVersion = view.formatVersion
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__MemberTable> {
+    let raw = arena.make(View.self)
+    raw.pointee.cluster_id = clusterID
+    raw.pointee.n_members = members.count
+    raw.pointee.members = arena.copy(members)
+    raw.pointee.n_removed_ids = removedIDs.count
+    raw.pointee.removed_ids = arena.copy(removedIDs, as: UInt64.self)
+    raw.pointee.cluster_version = arena.copy(clusterVersion)
+    raw.pointee.format_version = formatVersion
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// Extends `etcdserverpb.Member`.
+  public struct StoredMember: MartletProto.Message {
+    public var id: UInt64 = 0
+    public var name: String = ""
+    public var peerURLs: [String] = []
+    public var clientURLs: [String] = []
+    public var isLearner: Bool = false
+    public var isReadReplica: Bool = false
+    /// The name under which the member was added.
+    public var reservedName: String = ""
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      id: UInt64 = 0,
+      name: String = "",
+      peerURLs: [String] = [],
+      clientURLs: [String] = [],
+      isLearner: Bool = false,
+      isReadReplica: Bool = false,
+      reservedName: String = ""
+    ) {
+      self.id = id
+      self.name = name
+      self.peerURLs = peerURLs
+      self.clientURLs = clientURLs
+      self.isLearner = isLearner
+      self.isReadReplica = isReadReplica
+      self.reservedName = reservedName
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.StoredMember" }
+  }
+}
+
+extension Martletpb.StoredMember {
+  /// A decoded `martletpb.StoredMember` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__StoredMember>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__StoredMember>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_internal_message_at(62)
+    }
+
+    @inlinable public var id: UInt64 { raw.pointee.id }
+
+    @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
+
+    @inlinable public var peerURLs: RepeatedBytesView {
+      RepeatedBytesView(base: raw.pointee.peer_urls, count: raw.pointee.n_peer_urls)
+    }
+
+    @inlinable public var clientURLs: RepeatedBytesView {
+      RepeatedBytesView(base: raw.pointee.client_urls, count: raw.pointee.n_client_urls)
+    }
+
+    @inlinable public var isLearner: Bool { raw.pointee.is_learner != 0 }
+
+    @inlinable public var isReadReplica: Bool { raw.pointee.is_read_replica != 0 }
+
+    /// The name under which the member was added.
+    @inlinable public var reservedName: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.reserved_name.data, count: raw.pointee.reserved_name.len) }
+  }
+}
+
+extension Martletpb.StoredMember: WireMessage {
+  package init(_ view: View) {
+    id = view.id
+    name = String(decoding: view.name, as: UTF8.self)
+    peerURLs = view.peerURLs.map { String(decoding: $0, as: UTF8.self) }
+    clientURLs = view.clientURLs.map { String(decoding: $0, as: UTF8.self) }
+    isLearner = view.isLearner
+    isReadReplica = view.isReadReplica
+    reservedName = String(decoding: view.reservedName, as: UTF8.self)
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__StoredMember> {
+    let raw = arena.make(View.self)
+    raw.pointee.id = id
+    raw.pointee.name = arena.copy(name)
+    raw.pointee.n_peer_urls = peerURLs.count
+    raw.pointee.peer_urls = arena.copy(peerURLs)
+    raw.pointee.n_client_urls = clientURLs.count
+    raw.pointee.client_urls = arena.copy(clientURLs)
+    raw.pointee.is_learner = isLearner ? 1 : 0
+    raw.pointee.is_read_replica = isReadReplica ? 1 : 0
+    raw.pointee.reserved_name = arena.copy(reservedName)
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// The stored form of users and roles. Equal tables have equal bytes.
+  public struct AuthTable: MartletProto.Message {
+    public var isEnabled: Bool = false
+    public var revision: UInt64 = 0
+    /// The revision at which authentication was last disabled.
+    public var disableRevision: UInt64 = 0
+    /// Both lists are in ascending order of names.
+    public var users: [Martletpb.StoredUser] = []
+    public var roles: [Authpb.Role] = []
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      isEnabled: Bool = false,
+      revision: UInt64 = 0,
+      disableRevision: UInt64 = 0,
+      users: [Martletpb.StoredUser] = [],
+      roles: [Authpb.Role] = []
+    ) {
+      self.isEnabled = isEnabled
+      self.revision = revision
+      self.disableRevision = disableRevision
+      self.users = users
+      self.roles = roles
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.AuthTable" }
+  }
+}
+
+extension Martletpb.AuthTable {
+  /// A decoded `martletpb.AuthTable` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__AuthTable>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__AuthTable>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_internal_message_at(31)
+    }
+
+    @inlinable public var isEnabled: Bool { raw.pointee.is_enabled != 0 }
+
+    @inlinable public var revision: UInt64 { raw.pointee.revision }
+
+    /// The revision at which authentication was last disabled.
+    @inlinable public var disableRevision: UInt64 { raw.pointee.disable_revision }
+
+    /// Both lists are in ascending order of names.
+    @inlinable public var users: RepeatedView<Martletpb.StoredUser.View> {
+      RepeatedView(base: UnsafeRawPointer(raw.pointee.users), count: raw.pointee.n_users)
+    }
+
+    @inlinable public var roles: RepeatedView<Authpb.Role.View> {
+      RepeatedView(base: UnsafeRawPointer(raw.pointee.roles), count: raw.pointee.n_roles)
+    }
+  }
+}
+
+extension Martletpb.AuthTable: WireMessage {
+  package init(_ view: View) {
+    isEnabled = view.isEnabled
+    revision = view.revision
+    disableRevision = view.disableRevision
+    users = view.users.map { Martletpb.StoredUser($0) }
+    roles = view.roles.map { Authpb.Role($0) }
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__AuthTable> {
+    let raw = arena.make(View.self)
+    raw.pointee.is_enabled = isEnabled ? 1 : 0
+    raw.pointee.revision = revision
+    raw.pointee.disable_revision = disableRevision
+    raw.pointee.n_users = users.count
+    raw.pointee.users = arena.copy(users)
+    raw.pointee.n_roles = roles.count
+    raw.pointee.roles = arena.copy(roles)
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// A user in `AuthTable`.
+  public struct StoredUser: MartletProto.Message {
+    public var user: Authpb.User? = nil
+    /// The revision of its password.
+    public var credentialRevision: UInt64 = 0
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      user: Authpb.User? = nil,
+      credentialRevision: UInt64 = 0
+    ) {
+      self.user = user
+      self.credentialRevision = credentialRevision
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.StoredUser" }
+  }
+}
+
+extension Martletpb.StoredUser {
+  /// A decoded `martletpb.StoredUser` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__StoredUser>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__StoredUser>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_internal_message_at(63)
+    }
+
+    @inlinable public var user: Authpb.User.View? {
+      guard let pointer = raw.pointee.user else { return nil }
+      return Authpb.User.View(raw: pointer)
+    }
+
+    /// The revision of its password.
+    @inlinable public var credentialRevision: UInt64 { raw.pointee.credential_revision }
+  }
+}
+
+extension Martletpb.StoredUser: WireMessage {
+  package init(_ view: View) {
+    user = view.user.map { Authpb.User($0) }
+    credentialRevision = view.credentialRevision
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__StoredUser> {
+    let raw = arena.make(View.self)
+    if let user { raw.pointee.user = user.build(in: arena) }
+    raw.pointee.credential_revision = credentialRevision
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// The keys of etcd's v2 store as of the end of one member's log, until the cluster has imported them.
+  public struct V2Copy: MartletProto.Message {
+    /// The last entry of etcd's log.
+    public var lastTerm: UInt64 = 0
+    public var lastIndex: UInt64 = 0
+    /// The index of the v2 store.
+    public var index: Int64 = 0
+    /// The revision of the v3 database.
+    public var revision: Int64 = 0
+    /// Whether the cluster has nothing left to import.
+    public var isSettled: Bool = false
+    /// Directories precede their contents.
+    public var nodes: [Martletpb.V2CopyNode] = []
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      lastTerm: UInt64 = 0,
+      lastIndex: UInt64 = 0,
+      index: Int64 = 0,
+      revision: Int64 = 0,
+      isSettled: Bool = false,
+      nodes: [Martletpb.V2CopyNode] = []
+    ) {
+      self.lastTerm = lastTerm
+      self.lastIndex = lastIndex
+      self.index = index
+      self.revision = revision
+      self.isSettled = isSettled
+      self.nodes = nodes
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.V2Copy" }
+  }
+}
+
+extension Martletpb.V2Copy {
+  /// A decoded `martletpb.V2Copy` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__V2Copy>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__V2Copy>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_internal_message_at(65)
+    }
+
+    /// The last entry of etcd's log.
+    @inlinable public var lastTerm: UInt64 { raw.pointee.last_term }
+
+    @inlinable public var lastIndex: UInt64 { raw.pointee.last_index }
+
+    /// The index of the v2 store.
+    @inlinable public var index: Int64 { raw.pointee.index }
+
+    /// The revision of the v3 database.
+    @inlinable public var revision: Int64 { raw.pointee.revision }
+
+    /// Whether the cluster has nothing left to import.
+    @inlinable public var isSettled: Bool { raw.pointee.is_settled != 0 }
+
+    /// Directories precede their contents.
+    @inlinable public var nodes: RepeatedView<Martletpb.V2CopyNode.View> {
+      RepeatedView(base: UnsafeRawPointer(raw.pointee.nodes), count: raw.pointee.n_nodes)
+    }
+  }
+}
+
+extension Martletpb.V2Copy: WireMessage {
+  package init(_ view: View) {
+    lastTerm = view.lastTerm
+    lastIndex = view.lastIndex
+    index = view.index
+    revision = view.revision
+    isSettled = view.isSettled
+    nodes = view.nodes.map { Martletpb.V2CopyNode($0) }
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__V2Copy> {
+    let raw = arena.make(View.self)
+    raw.pointee.last_term = lastTerm
+    raw.pointee.last_index = lastIndex
+    raw.pointee.index = index
+    raw.pointee.revision = revision
+    raw.pointee.is_settled = isSettled ? 1 : 0
+    raw.pointee.n_nodes = nodes.count
+    raw.pointee.nodes = arena.copy(nodes)
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// A node in `V2Copy`.
+  public struct V2CopyNode: MartletProto.Message {
+    public var path: [UInt8] = []
+    public var value: [UInt8] = []
+    /// Nanoseconds since 1970; 0 for a permanent node.
+    public var expiration: Int64 = 0
+    public var createdIndex: Int64 = 0
+    public var modifiedIndex: Int64 = 0
+    public var isDirectory: Bool = false
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      path: [UInt8] = [],
+      value: [UInt8] = [],
+      expiration: Int64 = 0,
+      createdIndex: Int64 = 0,
+      modifiedIndex: Int64 = 0,
+      isDirectory: Bool = false
+    ) {
+      self.path = path
+      self.value = value
+      self.expiration = expiration
+      self.createdIndex = createdIndex
+      self.modifiedIndex = modifiedIndex
+      self.isDirectory = isDirectory
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.V2CopyNode" }
+  }
+}
+
+extension Martletpb.V2CopyNode {
+  /// A decoded `martletpb.V2CopyNode` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__V2CopyNode>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__V2CopyNode>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_internal_message_at(66)
+    }
+
+    @inlinable public var path: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.path.data, count: raw.pointee.path.len) }
+
+    @inlinable public var value: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.value.data, count: raw.pointee.value.len) }
+
+    /// Nanoseconds since 1970; 0 for a permanent node.
+    @inlinable public var expiration: Int64 { raw.pointee.expiration }
+
+    @inlinable public var createdIndex: Int64 { raw.pointee.created_index }
+
+    @inlinable public var modifiedIndex: Int64 { raw.pointee.modified_index }
+
+    @inlinable public var isDirectory: Bool { raw.pointee.is_directory != 0 }
+  }
+}
+
+extension Martletpb.V2CopyNode: WireMessage {
+  package init(_ view: View) {
+    path = [UInt8](view.path)
+    value = [UInt8](view.value)
+    expiration = view.expiration
+    createdIndex = view.createdIndex
+    modifiedIndex = view.modifiedIndex
+    isDirectory = view.isDirectory
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__V2CopyNode> {
+    let raw = arena.make(View.self)
+    raw.pointee.path = arena.copy(path)
+    raw.pointee.value = arena.copy(value)
+    raw.pointee.expiration = expiration
+    raw.pointee.created_index = createdIndex
+    raw.pointee.modified_index = modifiedIndex
+    raw.pointee.is_directory = isDirectory ? 1 : 0
     return raw
   }
 }

@@ -125,14 +125,18 @@ extension Martletpb {
     /// Whether to keep the revision and the history. By default, the revision is increased and the history is marked as
     /// compacted.
     public var keepRevision: Bool = false
+    /// Whether to promote even if the primary still runs, so that both accept writes.
+    public var allowRunningPrimary: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
       force: Bool = false,
-      keepRevision: Bool = false
+      keepRevision: Bool = false,
+      allowRunningPrimary: Bool = false
     ) {
       self.force = force
       self.keepRevision = keepRevision
+      self.allowRunningPrimary = allowRunningPrimary
     }
 
     public init() {}
@@ -168,6 +172,9 @@ extension Martletpb.PromoteRequest {
     /// Whether to keep the revision and the history. By default, the revision is increased and the history is marked as
     /// compacted.
     @inlinable public var keepRevision: Bool { raw.pointee.keep_revision != 0 }
+
+    /// Whether to promote even if the primary still runs, so that both accept writes.
+    @inlinable public var allowRunningPrimary: Bool { raw.pointee.allow_running_primary != 0 }
   }
 }
 
@@ -175,12 +182,14 @@ extension Martletpb.PromoteRequest: WireMessage {
   package init(_ view: View) {
     force = view.force
     keepRevision = view.keepRevision
+    allowRunningPrimary = view.allowRunningPrimary
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__PromoteRequest> {
     let raw = arena.make(View.self)
     raw.pointee.force = force ? 1 : 0
     raw.pointee.keep_revision = keepRevision ? 1 : 0
+    raw.pointee.allow_running_primary = allowRunningPrimary ? 1 : 0
     return raw
   }
 }
@@ -483,7 +492,7 @@ extension Martletpb {
     public var keyFingerprint: UInt64 = 0
     /// The minimum time between two uploads of the log.
     public var uploadIntervalMilliseconds: Int64 = 0
-    /// The status of verification; absent if the member's release does not verify backups.
+    /// The status of verification.
     public var verification: Martletpb.VerificationReport? = nil
     /// Whether this member uploads nothing because the backup is encrypted and it has no key.
     public var lacksKey: Bool = false
@@ -493,6 +502,8 @@ extension Martletpb {
     public var hasWrongTarget: Bool = false
     /// Whether the member has moved, and uploads nothing until it knows that it is not a copy of a running member.
     public var isDisplaced: Bool = false
+    /// Identifies an earlier key that retained points need, and that the backup does not carry; 0 if there is none.
+    public var lostKeyFingerprint: UInt64 = 0
     /// Why the temporary credentials for the target could not be renewed; empty unless the last attempt failed.
     public var renewalFailure: String = ""
 
@@ -513,6 +524,7 @@ extension Martletpb {
       keyProblem: String = "",
       hasWrongTarget: Bool = false,
       isDisplaced: Bool = false,
+      lostKeyFingerprint: UInt64 = 0,
       renewalFailure: String = ""
     ) {
       self.url = url
@@ -530,6 +542,7 @@ extension Martletpb {
       self.keyProblem = keyProblem
       self.hasWrongTarget = hasWrongTarget
       self.isDisplaced = isDisplaced
+      self.lostKeyFingerprint = lostKeyFingerprint
       self.renewalFailure = renewalFailure
     }
 
@@ -593,7 +606,7 @@ extension Martletpb.BackupReport {
     /// The minimum time between two uploads of the log.
     @inlinable public var uploadIntervalMilliseconds: Int64 { raw.pointee.upload_interval_milliseconds }
 
-    /// The status of verification; absent if the member's release does not verify backups.
+    /// The status of verification.
     @inlinable public var verification: Martletpb.VerificationReport.View? {
       guard let pointer = raw.pointee.verification else { return nil }
       return Martletpb.VerificationReport.View(raw: pointer)
@@ -610,6 +623,9 @@ extension Martletpb.BackupReport {
 
     /// Whether the member has moved, and uploads nothing until it knows that it is not a copy of a running member.
     @inlinable public var isDisplaced: Bool { raw.pointee.is_displaced != 0 }
+
+    /// Identifies an earlier key that retained points need, and that the backup does not carry; 0 if there is none.
+    @inlinable public var lostKeyFingerprint: UInt64 { raw.pointee.lost_key_fingerprint }
 
     /// Why the temporary credentials for the target could not be renewed; empty unless the last attempt failed.
     @inlinable public var renewalFailure: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.renewal_failure.data, count: raw.pointee.renewal_failure.len) }
@@ -633,6 +649,7 @@ extension Martletpb.BackupReport: WireMessage {
     keyProblem = String(decoding: view.keyProblem, as: UTF8.self)
     hasWrongTarget = view.hasWrongTarget
     isDisplaced = view.isDisplaced
+    lostKeyFingerprint = view.lostKeyFingerprint
     renewalFailure = String(decoding: view.renewalFailure, as: UTF8.self)
   }
 
@@ -653,6 +670,7 @@ extension Martletpb.BackupReport: WireMessage {
     raw.pointee.key_problem = arena.copy(keyProblem)
     raw.pointee.has_wrong_target = hasWrongTarget ? 1 : 0
     raw.pointee.is_displaced = isDisplaced ? 1 : 0
+    raw.pointee.lost_key_fingerprint = lostKeyFingerprint
     raw.pointee.renewal_failure = arena.copy(renewalFailure)
     return raw
   }

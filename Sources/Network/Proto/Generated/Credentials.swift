@@ -94,7 +94,7 @@ extension Martletpb {
     public var expires: Int64 = 0
     /// The user or member that issued the certificate; absent if unknown.
     public var issuer: Martletpb.Actor? = nil
-    /// Whether the certificate was recorded after its issue, because it comes from an earlier release or from
+    /// Whether the certificate was recorded after its issue, for example because it comes from
     /// `martlet admin-config`.
     public var isDiscovered: Bool = false
     /// The time of revocation, in seconds since 1970; 0 if not revoked.
@@ -173,7 +173,7 @@ extension Martletpb.CertificateRecord {
       return Martletpb.Actor.View(raw: pointer)
     }
 
-    /// Whether the certificate was recorded after its issue, because it comes from an earlier release or from
+    /// Whether the certificate was recorded after its issue, for example because it comes from
     /// `martlet admin-config`.
     @inlinable public var isDiscovered: Bool { raw.pointee.is_discovered != 0 }
 
@@ -1136,7 +1136,7 @@ extension Martletpb {
     /// The time of the certificate's last use, in seconds since 1970; 0 if unused since the members started. A
     /// connection that is rejected because the certificate has expired counts as a use.
     public var lastUsed: Int64 = 0
-    /// Whether the user has a later certificate that is not due for renewal. Releases up to 0.6.0 leave it false.
+    /// Whether the user has a later certificate that is not due for renewal.
     public var hasSuccessor: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1192,7 +1192,7 @@ extension Martletpb.CertificateNotice {
     /// connection that is rejected because the certificate has expired counts as a use.
     @inlinable public var lastUsed: Int64 { raw.pointee.last_used }
 
-    /// Whether the user has a later certificate that is not due for renewal. Releases up to 0.6.0 leave it false.
+    /// Whether the user has a later certificate that is not due for renewal.
     @inlinable public var hasSuccessor: Bool { raw.pointee.has_successor != 0 }
   }
 }

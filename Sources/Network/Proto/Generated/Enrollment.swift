@@ -123,8 +123,7 @@ extension Martletpb {
     /// Random bytes that the caller writes to every connection to `peer_URL` during this call. They prove that the cluster
     /// can reach the caller there.
     public var probe: [UInt8] = []
-    /// The certificate request of a read replica, which does not receive the authorities' keys. Releases up to 0.3.0 do
-    /// not send it.
+    /// The certificate request of a read replica, which does not receive the authorities' keys.
     public var credentials: Martletpb.MemberCredentialsRequest? = nil
     /// Whether the caller has `--encryption-key-file`.
     public var hasEncryptionKey: Bool = false
@@ -190,8 +189,7 @@ extension Martletpb.JoinRequest {
     /// can reach the caller there.
     @inlinable public var probe: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.probe.data, count: raw.pointee.probe.len) }
 
-    /// The certificate request of a read replica, which does not receive the authorities' keys. Releases up to 0.3.0 do
-    /// not send it.
+    /// The certificate request of a read replica, which does not receive the authorities' keys.
     @inlinable public var credentials: Martletpb.MemberCredentialsRequest.View? {
       guard let pointer = raw.pointee.credentials else { return nil }
       return Martletpb.MemberCredentialsRequest.View(raw: pointer)
@@ -304,15 +302,15 @@ extension Martletpb {
     public var memberID: UInt64 = 0
     /// All members, including the new one.
     public var members: [Etcdserverpb.Member] = []
-    /// The authority for peer connections. Set only below feature level 7.
+    /// Never set: the authority for peer connections is in `credentials`.
     public var peerAuthority: Martletpb.AuthorityFiles? = nil
-    /// The authority for client connections. Set only below feature level 7.
+    /// Never set: the authority for client connections is in `credentials`.
     public var clientAuthority: Martletpb.AuthorityFiles? = nil
     /// The validity of the certificates that members issue for themselves.
     public var certificateSeconds: Int64 = 0
     /// Whether the member joins as a read replica.
     public var isReadReplica: Bool = false
-    /// The member's TLS credentials. Set at feature level 7 and above.
+    /// The member's TLS credentials.
     public var credentials: Martletpb.MemberCredentials? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -377,13 +375,13 @@ extension Martletpb.JoinResponse {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.members), count: raw.pointee.n_members)
     }
 
-    /// The authority for peer connections. Set only below feature level 7.
+    /// Never set: the authority for peer connections is in `credentials`.
     @inlinable public var peerAuthority: Martletpb.AuthorityFiles.View? {
       guard let pointer = raw.pointee.peer_authority else { return nil }
       return Martletpb.AuthorityFiles.View(raw: pointer)
     }
 
-    /// The authority for client connections. Set only below feature level 7.
+    /// Never set: the authority for client connections is in `credentials`.
     @inlinable public var clientAuthority: Martletpb.AuthorityFiles.View? {
       guard let pointer = raw.pointee.client_authority else { return nil }
       return Martletpb.AuthorityFiles.View(raw: pointer)
@@ -395,7 +393,7 @@ extension Martletpb.JoinResponse {
     /// Whether the member joins as a read replica.
     @inlinable public var isReadReplica: Bool { raw.pointee.is_read_replica != 0 }
 
-    /// The member's TLS credentials. Set at feature level 7 and above.
+    /// The member's TLS credentials.
     @inlinable public var credentials: Martletpb.MemberCredentials.View? {
       guard let pointer = raw.pointee.credentials else { return nil }
       return Martletpb.MemberCredentials.View(raw: pointer)

@@ -349,8 +349,8 @@ extension Martletpb.DescribeChangesResponse: WireMessage {
 extension Martletpb {
   /// The time and author of a change.
   public struct ChangeOrigin: MartletProto.Message {
-    /// The time of the change, in milliseconds since 1970; 0 if the change does not exist, has been compacted, or precedes
-    /// feature level 5.
+    /// The time of the change, in milliseconds since 1970; 0 if the change does not exist, has been compacted, or has no
+    /// recorded time, like one that etcd made.
     public var time: Int64 = 0
     /// The user's name; empty when authentication was disabled, or a member made the change.
     public var author: [UInt8] = []
@@ -395,8 +395,8 @@ extension Martletpb.ChangeOrigin {
       martlet_message_at(122)
     }
 
-    /// The time of the change, in milliseconds since 1970; 0 if the change does not exist, has been compacted, or precedes
-    /// feature level 5.
+    /// The time of the change, in milliseconds since 1970; 0 if the change does not exist, has been compacted, or has no
+    /// recorded time, like one that etcd made.
     @inlinable public var time: Int64 { raw.pointee.time }
 
     /// The user's name; empty when authentication was disabled, or a member made the change.

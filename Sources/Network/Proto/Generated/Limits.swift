@@ -272,6 +272,17 @@ extension Martletpb.SetLimitResponse: WireMessage {
 extension Martletpb {
   /// The request for `Limits.ListLimits`.
   public struct ListLimitsRequest: MartletProto.Message {
+    /// If set, only the limits of the prefixes of these keys are listed, without their rejections. That needs the permission to
+    /// write the keys instead of the root role.
+    public var keys: [[UInt8]] = []
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      keys: [[UInt8]] = []
+    ) {
+      self.keys = keys
+    }
+
     public init() {}
 
     public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
@@ -298,15 +309,25 @@ extension Martletpb.ListLimitsRequest {
     @inlinable public static var table: UnsafePointer<martlet_message> {
       martlet_message_at(142)
     }
+
+    /// If set, only the limits of the prefixes of these keys are listed, without their rejections. That needs the permission to
+    /// write the keys instead of the root role.
+    @inlinable public var keys: RepeatedBytesView {
+      RepeatedBytesView(base: raw.pointee.keys, count: raw.pointee.n_keys)
+    }
   }
 }
 
 extension Martletpb.ListLimitsRequest: WireMessage {
-  package init(_ _: View) {
+  package init(_ view: View) {
+    keys = view.keys.map { [UInt8]($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__ListLimitsRequest> {
-    arena.make(View.self)
+    let raw = arena.make(View.self)
+    raw.pointee.n_keys = keys.count
+    raw.pointee.keys = arena.copy(keys)
+    return raw
   }
 }
 

@@ -62,12 +62,14 @@ extension Martletpb {
     public var isAuthEnabled: Bool = false
     /// Whether the responding member has just confirmed a quorum.
     public var hasQuorum: Bool = false
+    /// Whether a member was removed at some time, and another is on its way to becoming a voter: it is a learner, or has an unused token.
+    public var awaitsSuccessor: Bool = false
     /// The settings that are set. Users without the root role get neither the authors nor the value of `audit-reads`.
     public var settings: [Martletpb.Setting] = []
     /// Whether `backup-url` was inherited by a restore, a recovery or a promotion. It has no effect until it is set again.
     public var isBackupPaused: Bool = false
-    /// The state of the certificate authorities; absent unless the cluster is managed and at feature level 7. Its
-    /// certificates are withheld without the root role.
+    /// The state of the certificate authorities; absent unless the cluster is managed. Its certificates are withheld
+    /// without the root role.
     public var authorities: Martletpb.AuthorityReport? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -79,6 +81,7 @@ extension Martletpb {
       isManaged: Bool = false,
       isAuthEnabled: Bool = false,
       hasQuorum: Bool = false,
+      awaitsSuccessor: Bool = false,
       settings: [Martletpb.Setting] = [],
       isBackupPaused: Bool = false,
       authorities: Martletpb.AuthorityReport? = nil
@@ -90,6 +93,7 @@ extension Martletpb {
       self.isManaged = isManaged
       self.isAuthEnabled = isAuthEnabled
       self.hasQuorum = hasQuorum
+      self.awaitsSuccessor = awaitsSuccessor
       self.settings = settings
       self.isBackupPaused = isBackupPaused
       self.authorities = authorities
@@ -150,6 +154,9 @@ extension Martletpb.ClusterReportResponse {
     /// Whether the responding member has just confirmed a quorum.
     @inlinable public var hasQuorum: Bool { raw.pointee.has_quorum != 0 }
 
+    /// Whether a member was removed at some time, and another is on its way to becoming a voter: it is a learner, or has an unused token.
+    @inlinable public var awaitsSuccessor: Bool { raw.pointee.awaits_successor != 0 }
+
     /// The settings that are set. Users without the root role get neither the authors nor the value of `audit-reads`.
     @inlinable public var settings: RepeatedView<Martletpb.Setting.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.settings), count: raw.pointee.n_settings)
@@ -158,8 +165,8 @@ extension Martletpb.ClusterReportResponse {
     /// Whether `backup-url` was inherited by a restore, a recovery or a promotion. It has no effect until it is set again.
     @inlinable public var isBackupPaused: Bool { raw.pointee.is_backup_paused != 0 }
 
-    /// The state of the certificate authorities; absent unless the cluster is managed and at feature level 7. Its
-    /// certificates are withheld without the root role.
+    /// The state of the certificate authorities; absent unless the cluster is managed. Its certificates are withheld
+    /// without the root role.
     @inlinable public var authorities: Martletpb.AuthorityReport.View? {
       guard let pointer = raw.pointee.authorities else { return nil }
       return Martletpb.AuthorityReport.View(raw: pointer)
@@ -176,6 +183,7 @@ extension Martletpb.ClusterReportResponse: WireMessage {
     isManaged = view.isManaged
     isAuthEnabled = view.isAuthEnabled
     hasQuorum = view.hasQuorum
+    awaitsSuccessor = view.awaitsSuccessor
     settings = view.settings.map { Martletpb.Setting($0) }
     isBackupPaused = view.isBackupPaused
     authorities = view.authorities.map { Martletpb.AuthorityReport($0) }
@@ -192,6 +200,7 @@ extension Martletpb.ClusterReportResponse: WireMessage {
     raw.pointee.is_managed = isManaged ? 1 : 0
     raw.pointee.is_auth_enabled = isAuthEnabled ? 1 : 0
     raw.pointee.has_quorum = hasQuorum ? 1 : 0
+    raw.pointee.awaits_successor = awaitsSuccessor ? 1 : 0
     raw.pointee.n_settings = settings.count
     raw.pointee.settings = arena.copy(settings)
     raw.pointee.is_backup_paused = isBackupPaused ? 1 : 0
@@ -207,7 +216,7 @@ extension Martletpb {
     public var listed: Martletpb.ListedMember? = nil
     /// Whether the responding member's Raft messages reach the member.
     public var isReachable: Bool = false
-    /// The member's own report; absent if it does not respond, or runs a release without reports.
+    /// The member's own report; absent if it does not respond.
     public var report: Martletpb.MemberReport? = nil
     /// Why the member is unreachable; empty if it is reachable.
     public var failure: String = ""
@@ -221,7 +230,7 @@ extension Martletpb {
     /// Whether the member still runs etcd, and so cannot take part in the cluster.
     public var runsEtcd: Bool = false
     /// The kind of `failure`: `silent`, `closed`, `tls`, `unknown-authority`, `not-tls`, `other-cluster` or `other`. More may be
-    /// added. Releases up to 0.5.0 leave it empty.
+    /// added.
     public var failureKind: String = ""
     /// How often the responding member has seen a new process of the member within the last ten minutes.
     public var recentStarts: UInt64 = 0
@@ -287,7 +296,7 @@ extension Martletpb.ObservedMember {
     /// Whether the responding member's Raft messages reach the member.
     @inlinable public var isReachable: Bool { raw.pointee.is_reachable != 0 }
 
-    /// The member's own report; absent if it does not respond, or runs a release without reports.
+    /// The member's own report; absent if it does not respond.
     @inlinable public var report: Martletpb.MemberReport.View? {
       guard let pointer = raw.pointee.report else { return nil }
       return Martletpb.MemberReport.View(raw: pointer)
@@ -310,7 +319,7 @@ extension Martletpb.ObservedMember {
     @inlinable public var runsEtcd: Bool { raw.pointee.runs_etcd != 0 }
 
     /// The kind of `failure`: `silent`, `closed`, `tls`, `unknown-authority`, `not-tls`, `other-cluster` or `other`. More may be
-    /// added. Releases up to 0.5.0 leave it empty.
+    /// added.
     @inlinable public var failureKind: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.failure_kind.data, count: raw.pointee.failure_kind.len) }
 
     /// How often the responding member has seen a new process of the member within the last ten minutes.
@@ -395,7 +404,7 @@ extension Martletpb {
     public var uncomparedIDs: [UInt64] = []
     /// Why the audit log could not be rotated; empty when the last rotation succeeded.
     public var auditRotationFailure: String = ""
-    /// The flags that protect the member's data; absent in releases up to 0.3.0.
+    /// The flags that protect the member's data.
     public var safeguards: Martletpb.SafeguardsReport? = nil
     /// The peer URLs that the member was started with, if the member list has others.
     public var advertisedPeerURLs: [String] = []
@@ -415,7 +424,7 @@ extension Martletpb {
     public var divergence: Martletpb.DivergenceReport? = nil
     /// The set-aside files that only an operator may delete.
     public var keptFiles: [Martletpb.SetAsideReport] = []
-    /// The member's effective settings; absent in releases up to 0.3.0.
+    /// The member's effective settings.
     public var settings: Martletpb.MemberSettings? = nil
     /// The client certificates that were used most recently. Only between members.
     public var certificateUses: [Martletpb.CertificateUse] = []
@@ -423,7 +432,7 @@ extension Martletpb {
     public var credentialsFailure: String = ""
     /// The operations that have been running for at least five seconds, the oldest first.
     public var operations: [Martletpb.OperationReport] = []
-    /// The member's use of memory; absent in releases up to 0.5.0.
+    /// The member's use of memory.
     public var memory: Martletpb.MemoryReport? = nil
     /// The number of starts within the last hour that followed a crash or a kill.
     public var recentCrashes: UInt64 = 0
@@ -431,9 +440,9 @@ extension Martletpb {
     public var handshakeFailures: [Martletpb.HandshakeFailure] = []
     /// The background tasks that have been failing for half a minute, each with its cause.
     public var failingTasks: [String] = []
-    /// The member's account of live data and history; absent in releases up to 0.6.0.
+    /// The member's account of live data and history.
     public var space: Martletpb.SpaceReport? = nil
-    /// Whether the member serves clients, and its recent timings; absent in releases up to 0.6.0.
+    /// Whether the member serves clients, and its recent timings.
     public var progress: Martletpb.ProgressReport? = nil
     /// The latest warnings and errors in the member's log, the most recent last.
     public var recentWarnings: [Martletpb.LoggedWarning] = []
@@ -640,7 +649,7 @@ extension Martletpb.MemberReport {
     /// Why the audit log could not be rotated; empty when the last rotation succeeded.
     @inlinable public var auditRotationFailure: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.audit_rotation_failure.data, count: raw.pointee.audit_rotation_failure.len) }
 
-    /// The flags that protect the member's data; absent in releases up to 0.3.0.
+    /// The flags that protect the member's data.
     @inlinable public var safeguards: Martletpb.SafeguardsReport.View? {
       guard let pointer = raw.pointee.safeguards else { return nil }
       return Martletpb.SafeguardsReport.View(raw: pointer)
@@ -684,7 +693,7 @@ extension Martletpb.MemberReport {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.kept_files), count: raw.pointee.n_kept_files)
     }
 
-    /// The member's effective settings; absent in releases up to 0.3.0.
+    /// The member's effective settings.
     @inlinable public var settings: Martletpb.MemberSettings.View? {
       guard let pointer = raw.pointee.settings else { return nil }
       return Martletpb.MemberSettings.View(raw: pointer)
@@ -703,7 +712,7 @@ extension Martletpb.MemberReport {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.operations), count: raw.pointee.n_operations)
     }
 
-    /// The member's use of memory; absent in releases up to 0.5.0.
+    /// The member's use of memory.
     @inlinable public var memory: Martletpb.MemoryReport.View? {
       guard let pointer = raw.pointee.memory else { return nil }
       return Martletpb.MemoryReport.View(raw: pointer)
@@ -722,13 +731,13 @@ extension Martletpb.MemberReport {
       RepeatedBytesView(base: raw.pointee.failing_tasks, count: raw.pointee.n_failing_tasks)
     }
 
-    /// The member's account of live data and history; absent in releases up to 0.6.0.
+    /// The member's account of live data and history.
     @inlinable public var space: Martletpb.SpaceReport.View? {
       guard let pointer = raw.pointee.space else { return nil }
       return Martletpb.SpaceReport.View(raw: pointer)
     }
 
-    /// Whether the member serves clients, and its recent timings; absent in releases up to 0.6.0.
+    /// Whether the member serves clients, and its recent timings.
     @inlinable public var progress: Martletpb.ProgressReport.View? {
       guard let pointer = raw.pointee.progress else { return nil }
       return Martletpb.ProgressReport.View(raw: pointer)

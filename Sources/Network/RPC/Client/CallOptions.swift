@@ -82,7 +82,7 @@ package struct CallerIdentity: Sendable {
   /// Counts the responses towards the connection of that request.
   package var relayed: RelayedBytes?
 
-  /// The token of a call without a user, whatever certificate its connection has. To etcd and to releases up to 0.3.0 it
+  /// The token of a call without a user, whatever certificate its connection has. To etcd it
   /// is an invalid token, which has that effect too.
   package static let anonymousToken = "anonymous"
 

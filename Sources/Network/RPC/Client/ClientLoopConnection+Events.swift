@@ -17,7 +17,7 @@ extension ClientLoopConnection {
     case 11 where name.isEqual(to: "grpc-status"):
       slot.status = Self.number(value) ?? Int(RPCCode.unknown.rawValue)
     case 12 where name.isEqual(to: "grpc-message"):
-      if value.count > 0 { slot.message = PercentCoding.decode(value) }
+      if value.count > 0 { slot.message = StatusMessage.decode(value) }
     case 12 where name.isEqual(to: "content-type"):
       slot.isGRPC = value.hasPrefix("application/grpc")
     case 13 where name.isEqual(to: "grpc-encoding"):

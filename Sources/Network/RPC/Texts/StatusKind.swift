@@ -1,5 +1,5 @@
 /// The errors that a receiver must tell apart, and for which gRPC has only a text. Senders take their texts from here, and
-/// only this folder interprets them. etcd, its clients and released members use the same ones, so none may change.
+/// only this folder interprets them. etcd, its clients and the members of the previous release use the same ones, so none may change.
 package enum StatusKind: String, Sendable {
   case emptyKey = "etcdserver: key is not provided"
   case keyNotFound = "etcdserver: key not found"
@@ -89,6 +89,7 @@ package enum StatusKind: String, Sendable {
   case settingRefused = "etcdserver: the setting"
   case readAtStandby = "etcdserver: this member is a standby and does not serve linearizable reads"
   case leaseAtStandby = "etcdserver: this member is a standby and does not have the lease"
+  case primaryRuns = "etcdserver: the primary has not stopped"
   case backupUnreadable = "etcdserver: the standby cannot read the rest of the backup"
   case unreliableTimes = "martlet: the recorded times are unreliable"
 
@@ -99,7 +100,7 @@ package enum StatusKind: String, Sendable {
 
   private static let detailed: [StatusKind] = [
     .otherCluster, .otherMember, .limitExceeded, .invalidSetting, .settingRefused, .readAtStandby,
-    .leaseAtStandby, .backupUnreadable, .unreliableTimes, .userNotFound, .noSpace,
+    .leaseAtStandby, .primaryRuns, .backupUnreadable, .unreliableTimes, .userNotFound, .noSpace,
   ]
 
   /// Nil for any other message.

@@ -323,7 +323,7 @@ package struct StandbyDispatcher: ServiceDispatcher {
 }
 
 /// Manages the certificates, join tokens and certificate authorities of a cluster created by `martlet init`. Requires
-/// the root role and feature level 7. In a cluster that was started with etcd's flags, every call fails with
+/// the root role. In a cluster that was started with etcd's flags, every call fails with
 /// `FAILED_PRECONDITION`.
 ///
 /// Answers the calls of `martletpb.Credentials`.
@@ -694,7 +694,7 @@ package struct ReportsDispatcher: ServiceDispatcher {
 /// 
 /// The metadata of every call says who calls whom: martlet-cluster, martlet-from and martlet-to, IDs in
 /// hexadecimal, martlet-protocol, a number, and martlet-version. ClusterState answers without them.
-/// martlet-level is the highest feature level that the caller supports; 1 when it is missing.
+/// martlet-level is the highest feature level that the caller supports.
 ///
 /// Answers the calls of `martletpb.Peer`.
 package protocol PeerService: CallService {

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletRPC
 
 /// Why a request is rejected before it gets to a handler. The connection is closed after the
@@ -121,7 +122,7 @@ package struct HTTP1Head: Sendable {
       target = String(rest[end...])
     }
     let path = target.utf8.prefix { $0 != UInt8(ascii: "?") }
-    guard PercentCoding.isWellFormed(path) else { throw .malformed }
+    guard PercentCoding.invalidEscape(in: path) == nil else { throw .malformed }
   }
 
   /// The value of the first field with this name, which must be in lower case.
@@ -162,11 +163,11 @@ package struct HTTP1Head: Sendable {
     byte == 0x20 || byte == 0x09
   }
 
-  static func isDigit(_ byte: UInt8) -> Bool {
+  private static func isDigit(_ byte: UInt8) -> Bool {
     byte >= UInt8(ascii: "0") && byte <= UInt8(ascii: "9")
   }
 
-  static func isLetter(_ byte: UInt8) -> Bool {
+  private static func isLetter(_ byte: UInt8) -> Bool {
     byte | 0x20 >= UInt8(ascii: "a") && byte | 0x20 <= UInt8(ascii: "z")
   }
 

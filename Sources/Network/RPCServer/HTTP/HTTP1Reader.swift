@@ -1,3 +1,4 @@
+import MartletBase
 import MartletRPC
 package import NIOCore
 
@@ -184,7 +185,7 @@ package struct HTTP1Reader {
     guard !digits.isEmpty, digits.count <= 15 else { throw .malformed }
     var size = 0
     for digit in digits {
-      guard let value = PercentCoding.hexValue(digit) else { throw .malformed }
+      guard let value = Hex.value(of: digit) else { throw .malformed }
       size = size << 4 | Int(value)
     }
     return size

@@ -1,3 +1,4 @@
+import MartletBase
 package import MartletRPC
 package import NIOCore
 
@@ -46,7 +47,7 @@ package struct HTTPRequest: Sendable {
   }
 
   /// The percent-decoded path, which decides how a request is answered.
-  package var decodedPath: String { PercentCoding.decode(path) }
+  package var decodedPath: String { PercentCoding.decode(text: path) }
 
   /// The value of the first header with this name, which must be in lower case.
   package func header(_ name: String) -> String? {

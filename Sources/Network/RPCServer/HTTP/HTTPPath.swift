@@ -1,4 +1,4 @@
-import MartletRPC
+import MartletBase
 
 /// Treats paths as Go's router does.
 package enum HTTPPath {
@@ -19,17 +19,18 @@ package enum HTTPPath {
 
   /// Sends the client to another path, with the query that it had.
   package static func redirect(_ request: HTTPRequest, to path: String) -> HTTPResponse {
-    redirect(request, to: Array(path.utf8), plainMarks: "-_.~$&+,/:;=@")
+    redirect(request, to: Array(path.utf8), plainMarks: "$&+,/:;=@")
   }
 
-  /// `plainMarks` are the characters besides letters and digits that are not percent-encoded.
+  /// `plainMarks` are the characters besides the unreserved ones that are not percent-encoded.
   package static func redirect(
     _ request: HTTPRequest,
     to path: [UInt8],
     plainMarks: String
   ) -> HTTPResponse {
     let location =
-      escaped(path, plainMarks.utf8) + (request.query.isEmpty ? "" : "?\(request.query)")
+      PercentCoding.encode(path, keeping: plainMarks)
+      + (request.query.isEmpty ? "" : "?\(request.query)")
     var headers = [(name: "location", value: location)]
     guard request.method == "GET" || request.method == "HEAD" else {
       return HTTPResponse(status: 301, headers: headers, body: .bytes([]))
@@ -37,13 +38,6 @@ package enum HTTPPath {
     headers.append(("content-type", "text/html; charset=utf-8"))
     let text = "<a href=\"\(markupEscaped(location))\">Moved Permanently</a>.\n\n"
     return HTTPResponse(status: 301, headers: headers, body: .bytes(Array(text.utf8)))
-  }
-
-  /// The path percent-encoded, as in a request line.
-  private static func escaped(_ path: [UInt8], _ plainMarks: String.UTF8View) -> String {
-    PercentCoding.encode(bytes: path) {
-      HTTP1Head.isLetter($0) || HTTP1Head.isDigit($0) || plainMarks.contains($0)
-    }
   }
 
   private static func markupEscaped(_ text: String) -> String {

@@ -31,7 +31,7 @@ enum ResponseHeaders {
   private static func fields(_ status: RPCStatus) -> [(name: String, value: String)] {
     [
       ("grpc-status", String(status.code.rawValue)),
-      ("grpc-message", PercentCoding.encode(status.message)),
+      ("grpc-message", StatusMessage.encode(status.message)),
     ]
   }
 }

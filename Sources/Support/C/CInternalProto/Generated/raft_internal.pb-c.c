@@ -61,6 +61,12 @@ void   etcdserverpb__internal_authenticate_request__init
   static const Etcdserverpb__InternalAuthenticateRequest init_value = ETCDSERVERPB__INTERNAL_AUTHENTICATE_REQUEST__INIT;
   *message = init_value;
 }
+void   etcdserverpb__membership_change_request__init
+                     (Etcdserverpb__MembershipChangeRequest         *message)
+{
+  static const Etcdserverpb__MembershipChangeRequest init_value = ETCDSERVERPB__MEMBERSHIP_CHANGE_REQUEST__INIT;
+  *message = init_value;
+}
 static const ProtobufCFieldDescriptor etcdserverpb__request_header__field_descriptors[4] =
 {
   {
@@ -1161,5 +1167,121 @@ const ProtobufCMessageDescriptor etcdserverpb__internal_authenticate_request__de
   etcdserverpb__internal_authenticate_request__field_indices_by_name,
   1,  etcdserverpb__internal_authenticate_request__number_ranges,
   (ProtobufCMessageInit) etcdserverpb__internal_authenticate_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor etcdserverpb__membership_change_request__field_descriptors[7] =
+{
+  {
+    "learners_max",
+    2008,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Etcdserverpb__MembershipChangeRequest, learners_max),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "member_ID",
+    2009,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Etcdserverpb__MembershipChangeRequest, member_id),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "add",
+    2010,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Etcdserverpb__MembershipChangeRequest, request_case),
+    offsetof(Etcdserverpb__MembershipChangeRequest, add),
+    &etcdserverpb__member_add_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "remove",
+    2011,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Etcdserverpb__MembershipChangeRequest, request_case),
+    offsetof(Etcdserverpb__MembershipChangeRequest, remove),
+    &etcdserverpb__member_remove_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "update",
+    2012,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Etcdserverpb__MembershipChangeRequest, request_case),
+    offsetof(Etcdserverpb__MembershipChangeRequest, update),
+    &etcdserverpb__member_update_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "promote",
+    2013,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Etcdserverpb__MembershipChangeRequest, request_case),
+    offsetof(Etcdserverpb__MembershipChangeRequest, promote),
+    &etcdserverpb__member_promote_request__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "add_named",
+    2014,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Etcdserverpb__MembershipChangeRequest, request_case),
+    offsetof(Etcdserverpb__MembershipChangeRequest, add_named),
+    &membershippb__raft_attributes__descriptor,
+    NULL,
+    0 | PROTOBUF_C_FIELD_FLAG_ONEOF,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned etcdserverpb__membership_change_request__field_indices_by_name[] = {
+  2,   /* field[2] = add */
+  6,   /* field[6] = add_named */
+  0,   /* field[0] = learners_max */
+  1,   /* field[1] = member_ID */
+  5,   /* field[5] = promote */
+  3,   /* field[3] = remove */
+  4,   /* field[4] = update */
+};
+static const ProtobufCIntRange etcdserverpb__membership_change_request__number_ranges[1 + 1] =
+{
+  { 2008, 0 },
+  { 0, 7 }
+};
+const ProtobufCMessageDescriptor etcdserverpb__membership_change_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "etcdserverpb.MembershipChangeRequest",
+  "MembershipChangeRequest",
+  "Etcdserverpb__MembershipChangeRequest",
+  "etcdserverpb",
+  sizeof(Etcdserverpb__MembershipChangeRequest),
+  7,
+  etcdserverpb__membership_change_request__field_descriptors,
+  etcdserverpb__membership_change_request__field_indices_by_name,
+  1,  etcdserverpb__membership_change_request__number_ranges,
+  (ProtobufCMessageInit) etcdserverpb__membership_change_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

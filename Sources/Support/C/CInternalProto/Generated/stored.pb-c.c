@@ -67,7 +67,43 @@ void   martletpb__setting_table__init
   static const Martletpb__SettingTable init_value = MARTLETPB__SETTING_TABLE__INIT;
   *message = init_value;
 }
-static const ProtobufCFieldDescriptor martletpb__backup_description__field_descriptors[6] =
+void   martletpb__member_table__init
+                     (Martletpb__MemberTable         *message)
+{
+  static const Martletpb__MemberTable init_value = MARTLETPB__MEMBER_TABLE__INIT;
+  *message = init_value;
+}
+void   martletpb__stored_member__init
+                     (Martletpb__StoredMember         *message)
+{
+  static const Martletpb__StoredMember init_value = MARTLETPB__STORED_MEMBER__INIT;
+  *message = init_value;
+}
+void   martletpb__auth_table__init
+                     (Martletpb__AuthTable         *message)
+{
+  static const Martletpb__AuthTable init_value = MARTLETPB__AUTH_TABLE__INIT;
+  *message = init_value;
+}
+void   martletpb__stored_user__init
+                     (Martletpb__StoredUser         *message)
+{
+  static const Martletpb__StoredUser init_value = MARTLETPB__STORED_USER__INIT;
+  *message = init_value;
+}
+void   martletpb__v2_copy__init
+                     (Martletpb__V2Copy         *message)
+{
+  static const Martletpb__V2Copy init_value = MARTLETPB__V2_COPY__INIT;
+  *message = init_value;
+}
+void   martletpb__v2_copy_node__init
+                     (Martletpb__V2CopyNode         *message)
+{
+  static const Martletpb__V2CopyNode init_value = MARTLETPB__V2_COPY_NODE__INIT;
+  *message = init_value;
+}
+static const ProtobufCFieldDescriptor martletpb__backup_description__field_descriptors[7] =
 {
   {
     "start",
@@ -141,11 +177,24 @@ static const ProtobufCFieldDescriptor martletpb__backup_description__field_descr
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "former_keys",
+    7,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_BYTES,
+    offsetof(Martletpb__BackupDescription, n_former_keys),
+    offsetof(Martletpb__BackupDescription, former_keys),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__backup_description__field_indices_by_name[] = {
   4,   /* field[4] = cluster_ID */
   1,   /* field[1] = end */
   2,   /* field[2] = feature_level */
+  6,   /* field[6] = former_keys */
   3,   /* field[3] = release */
   0,   /* field[0] = start */
   5,   /* field[5] = store_bytes */
@@ -153,7 +202,7 @@ static const unsigned martletpb__backup_description__field_indices_by_name[] = {
 static const ProtobufCIntRange martletpb__backup_description__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 6 }
+  { 0, 7 }
 };
 const ProtobufCMessageDescriptor martletpb__backup_description__descriptor =
 {
@@ -163,7 +212,7 @@ const ProtobufCMessageDescriptor martletpb__backup_description__descriptor =
   "Martletpb__BackupDescription",
   "martletpb",
   sizeof(Martletpb__BackupDescription),
-  6,
+  7,
   martletpb__backup_description__field_descriptors,
   martletpb__backup_description__field_indices_by_name,
   1,  martletpb__backup_description__number_ranges,
@@ -1025,5 +1074,560 @@ const ProtobufCMessageDescriptor martletpb__setting_table__descriptor =
   martletpb__setting_table__field_indices_by_name,
   1,  martletpb__setting_table__number_ranges,
   (ProtobufCMessageInit) martletpb__setting_table__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__member_table__field_descriptors[5] =
+{
+  {
+    "cluster_ID",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemberTable, cluster_id),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "members",
+    2,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Martletpb__MemberTable, n_members),
+    offsetof(Martletpb__MemberTable, members),
+    &martletpb__stored_member__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "removed_IDs",
+    3,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_UINT64,
+    offsetof(Martletpb__MemberTable, n_removed_ids),
+    offsetof(Martletpb__MemberTable, removed_ids),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "cluster_version",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemberTable, cluster_version),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "format_version",
+    15,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemberTable, format_version),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__member_table__field_indices_by_name[] = {
+  0,   /* field[0] = cluster_ID */
+  3,   /* field[3] = cluster_version */
+  4,   /* field[4] = format_version */
+  1,   /* field[1] = members */
+  2,   /* field[2] = removed_IDs */
+};
+static const ProtobufCIntRange martletpb__member_table__number_ranges[3 + 1] =
+{
+  { 1, 0 },
+  { 5, 3 },
+  { 15, 4 },
+  { 0, 5 }
+};
+const ProtobufCMessageDescriptor martletpb__member_table__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.MemberTable",
+  "MemberTable",
+  "Martletpb__MemberTable",
+  "martletpb",
+  sizeof(Martletpb__MemberTable),
+  5,
+  martletpb__member_table__field_descriptors,
+  martletpb__member_table__field_indices_by_name,
+  3,  martletpb__member_table__number_ranges,
+  (ProtobufCMessageInit) martletpb__member_table__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__stored_member__field_descriptors[7] =
+{
+  {
+    "ID",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__StoredMember, id),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "name",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__StoredMember, name),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "peer_urls",
+    3,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_BYTES,
+    offsetof(Martletpb__StoredMember, n_peer_urls),
+    offsetof(Martletpb__StoredMember, peer_urls),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "client_urls",
+    4,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_BYTES,
+    offsetof(Martletpb__StoredMember, n_client_urls),
+    offsetof(Martletpb__StoredMember, client_urls),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "is_learner",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__StoredMember, is_learner),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "is_read_replica",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__StoredMember, is_read_replica),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "reserved_name",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__StoredMember, reserved_name),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__stored_member__field_indices_by_name[] = {
+  0,   /* field[0] = ID */
+  3,   /* field[3] = client_urls */
+  4,   /* field[4] = is_learner */
+  5,   /* field[5] = is_read_replica */
+  1,   /* field[1] = name */
+  2,   /* field[2] = peer_urls */
+  6,   /* field[6] = reserved_name */
+};
+static const ProtobufCIntRange martletpb__stored_member__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 7 }
+};
+const ProtobufCMessageDescriptor martletpb__stored_member__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.StoredMember",
+  "StoredMember",
+  "Martletpb__StoredMember",
+  "martletpb",
+  sizeof(Martletpb__StoredMember),
+  7,
+  martletpb__stored_member__field_descriptors,
+  martletpb__stored_member__field_indices_by_name,
+  1,  martletpb__stored_member__number_ranges,
+  (ProtobufCMessageInit) martletpb__stored_member__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__auth_table__field_descriptors[5] =
+{
+  {
+    "is_enabled",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__AuthTable, is_enabled),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "revision",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__AuthTable, revision),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "disable_revision",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__AuthTable, disable_revision),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "users",
+    4,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Martletpb__AuthTable, n_users),
+    offsetof(Martletpb__AuthTable, users),
+    &martletpb__stored_user__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "roles",
+    5,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Martletpb__AuthTable, n_roles),
+    offsetof(Martletpb__AuthTable, roles),
+    &authpb__role__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__auth_table__field_indices_by_name[] = {
+  2,   /* field[2] = disable_revision */
+  0,   /* field[0] = is_enabled */
+  1,   /* field[1] = revision */
+  4,   /* field[4] = roles */
+  3,   /* field[3] = users */
+};
+static const ProtobufCIntRange martletpb__auth_table__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 5 }
+};
+const ProtobufCMessageDescriptor martletpb__auth_table__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.AuthTable",
+  "AuthTable",
+  "Martletpb__AuthTable",
+  "martletpb",
+  sizeof(Martletpb__AuthTable),
+  5,
+  martletpb__auth_table__field_descriptors,
+  martletpb__auth_table__field_indices_by_name,
+  1,  martletpb__auth_table__number_ranges,
+  (ProtobufCMessageInit) martletpb__auth_table__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__stored_user__field_descriptors[2] =
+{
+  {
+    "user",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__StoredUser, user),
+    &authpb__user__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "credential_revision",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__StoredUser, credential_revision),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__stored_user__field_indices_by_name[] = {
+  1,   /* field[1] = credential_revision */
+  0,   /* field[0] = user */
+};
+static const ProtobufCIntRange martletpb__stored_user__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor martletpb__stored_user__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.StoredUser",
+  "StoredUser",
+  "Martletpb__StoredUser",
+  "martletpb",
+  sizeof(Martletpb__StoredUser),
+  2,
+  martletpb__stored_user__field_descriptors,
+  martletpb__stored_user__field_indices_by_name,
+  1,  martletpb__stored_user__number_ranges,
+  (ProtobufCMessageInit) martletpb__stored_user__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__v2_copy__field_descriptors[6] =
+{
+  {
+    "last_term",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__V2Copy, last_term),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "last_index",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__V2Copy, last_index),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "index",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__V2Copy, index),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "revision",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__V2Copy, revision),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "is_settled",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__V2Copy, is_settled),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "nodes",
+    6,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Martletpb__V2Copy, n_nodes),
+    offsetof(Martletpb__V2Copy, nodes),
+    &martletpb__v2_copy_node__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__v2_copy__field_indices_by_name[] = {
+  2,   /* field[2] = index */
+  4,   /* field[4] = is_settled */
+  1,   /* field[1] = last_index */
+  0,   /* field[0] = last_term */
+  5,   /* field[5] = nodes */
+  3,   /* field[3] = revision */
+};
+static const ProtobufCIntRange martletpb__v2_copy__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 6 }
+};
+const ProtobufCMessageDescriptor martletpb__v2_copy__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.V2Copy",
+  "V2Copy",
+  "Martletpb__V2Copy",
+  "martletpb",
+  sizeof(Martletpb__V2Copy),
+  6,
+  martletpb__v2_copy__field_descriptors,
+  martletpb__v2_copy__field_indices_by_name,
+  1,  martletpb__v2_copy__number_ranges,
+  (ProtobufCMessageInit) martletpb__v2_copy__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__v2_copy_node__field_descriptors[6] =
+{
+  {
+    "path",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__V2CopyNode, path),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "value",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__V2CopyNode, value),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "expiration",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__V2CopyNode, expiration),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "created_index",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__V2CopyNode, created_index),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "modified_index",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__V2CopyNode, modified_index),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "is_directory",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__V2CopyNode, is_directory),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__v2_copy_node__field_indices_by_name[] = {
+  3,   /* field[3] = created_index */
+  2,   /* field[2] = expiration */
+  5,   /* field[5] = is_directory */
+  4,   /* field[4] = modified_index */
+  0,   /* field[0] = path */
+  1,   /* field[1] = value */
+};
+static const ProtobufCIntRange martletpb__v2_copy_node__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 6 }
+};
+const ProtobufCMessageDescriptor martletpb__v2_copy_node__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.V2CopyNode",
+  "V2CopyNode",
+  "Martletpb__V2CopyNode",
+  "martletpb",
+  sizeof(Martletpb__V2CopyNode),
+  6,
+  martletpb__v2_copy_node__field_descriptors,
+  martletpb__v2_copy_node__field_indices_by_name,
+  1,  martletpb__v2_copy_node__number_ranges,
+  (ProtobufCMessageInit) martletpb__v2_copy_node__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

@@ -44,7 +44,7 @@ static const martlet_field fields_5[] = {  // etcdserverpb.InternalRaftRequest
   {9, MARTLET_MESSAGE, 0, 0, &martlet_messages[65], "leaseRevoke", 0},
   {10, MARTLET_MESSAGE, 0, 0, &martlet_messages[5], "alarm", 0},
   {11, MARTLET_MESSAGE, 0, 0, &martlet_messages[57], "leaseCheckpoint", 0},
-  {100, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[8], "header", 0},
+  {100, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[9], "header", 0},
   {1000, MARTLET_MESSAGE, 0, 0, &martlet_messages[9], "authEnable", 0},
   {1011, MARTLET_MESSAGE, 0, 0, &martlet_messages[7], "authDisable", 0},
   {1012, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[4], "authenticate", 0},
@@ -62,18 +62,18 @@ static const martlet_field fields_5[] = {  // etcdserverpb.InternalRaftRequest
   {1202, MARTLET_MESSAGE, 0, 0, &martlet_messages[15], "authRoleGet", 0},
   {1203, MARTLET_MESSAGE, 0, 0, &martlet_messages[17], "authRoleGrantPermission", 0},
   {1204, MARTLET_MESSAGE, 0, 0, &martlet_messages[21], "authRoleRevokePermission", 0},
-  {1300, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[63], "clusterVersionSet", 0},
-  {1301, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[62], "clusterMemberAttrSet", 0},
-  {1302, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[64], "downgradeInfoSet", 0},
+  {1300, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[70], "clusterVersionSet", 0},
+  {1301, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[69], "clusterMemberAttrSet", 0},
+  {1302, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[71], "downgradeInfoSet", 0},
   {2000, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[6], "leaseMaintenance", 0},
   {2001, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[1], "corruption", 0},
   {2003, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[3], "featureLevel", 0},
   {2004, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {2005, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[0], "beginHistory", 0},
   {2006, MARTLET_MESSAGE, 0, 0, &martlet_messages[185], "setLimit", 0},
-  {2020, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[31], "recordBackup", 0},
+  {2020, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[33], "recordBackup", 0},
   {2021, MARTLET_MESSAGE, 0, 0, &martlet_messages[189], "setSetting", 0},
-  {2022, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[36], "changeCredentials", 0},
+  {2022, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[38], "changeCredentials", 0},
   {9900, MARTLET_MESSAGE, 0, 0, &martlet_messages[51], "downgradeVersionTest", 0},
 };
 static const uint8_t lookup_5[] = {0, 1, 0, 2, 3, 4, 5, 6, 7, 8, 9, 10, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 11};
@@ -93,161 +93,182 @@ static const martlet_field fields_7[] = {  // etcdserverpb.MemberHash
 };
 static const uint8_t lookup_7[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_8[] = {  // etcdserverpb.RequestHeader
+static const martlet_field fields_8[] = {  // etcdserverpb.MembershipChangeRequest
+  {2008, MARTLET_UINT64, 0, 0, NULL, "learnersMax", 0},
+  {2009, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
+  {2010, MARTLET_MESSAGE, 0, 1, &martlet_messages[71], "add", 0},
+  {2011, MARTLET_MESSAGE, 0, 1, &martlet_messages[77], "remove", 0},
+  {2012, MARTLET_MESSAGE, 0, 1, &martlet_messages[79], "update", 0},
+  {2013, MARTLET_MESSAGE, 0, 1, &martlet_messages[75], "promote", 0},
+  {2014, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[73], "addNamed", 0},
+};
+static const uint8_t lookup_8[] = {0};
+
+static const martlet_field fields_9[] = {  // etcdserverpb.RequestHeader
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "username", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "authRevision", 0},
   {2000, MARTLET_BOOL, 0, 0, NULL, "isNameBorrowed", 0},
 };
-static const uint8_t lookup_8[] = {0, 1, 2, 3};
+static const uint8_t lookup_9[] = {0, 1, 2, 3};
 
-static const martlet_field fields_9[] = {  // grpc.reflection.v1.ErrorResponse
+static const martlet_field fields_10[] = {  // grpc.reflection.v1.ErrorResponse
   {1, MARTLET_INT32, 0, 0, NULL, "errorCode", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "errorMessage", 0},
-};
-static const uint8_t lookup_9[] = {0, 1, 2};
-
-static const martlet_field fields_10[] = {  // grpc.reflection.v1.ExtensionNumberResponse
-  {1, MARTLET_STRING, 0, 0, NULL, "baseTypeName", 0},
-  {2, MARTLET_INT32, 1, 0, NULL, "extensionNumber", 0},
 };
 static const uint8_t lookup_10[] = {0, 1, 2};
 
-static const martlet_field fields_11[] = {  // grpc.reflection.v1.ExtensionRequest
-  {1, MARTLET_STRING, 0, 0, NULL, "containingType", 0},
-  {2, MARTLET_INT32, 0, 0, NULL, "extensionNumber", 0},
-};
-static const uint8_t lookup_11[] = {0, 1, 2};
-
-static const martlet_field fields_12[] = {  // grpc.reflection.v1.FileDescriptorResponse
-  {1, MARTLET_BYTES, 1, 0, NULL, "fileDescriptorProto", 0},
-};
-static const uint8_t lookup_12[] = {0, 1};
-
-static const martlet_field fields_13[] = {  // grpc.reflection.v1.ListServiceResponse
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[16], "service", 0},
-};
-static const uint8_t lookup_13[] = {0, 1};
-
-static const martlet_field fields_14[] = {  // grpc.reflection.v1.ServerReflectionRequest
-  {1, MARTLET_STRING, 0, 0, NULL, "host", 0},
-  {3, MARTLET_STRING, 0, 1, NULL, "fileByFilename", 0},
-  {4, MARTLET_STRING, 0, 1, NULL, "fileContainingSymbol", 0},
-  {5, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[11], "fileContainingExtension", 0},
-  {6, MARTLET_STRING, 0, 1, NULL, "allExtensionNumbersOfType", 0},
-  {7, MARTLET_STRING, 0, 1, NULL, "listServices", 0},
-};
-static const uint8_t lookup_14[] = {0, 1, 0, 2, 3, 4, 5, 6};
-
-static const martlet_field fields_15[] = {  // grpc.reflection.v1.ServerReflectionResponse
-  {1, MARTLET_STRING, 0, 0, NULL, "validHost", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[14], "originalRequest", 0},
-  {4, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[12], "fileDescriptorResponse", 0},
-  {5, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[10], "allExtensionNumbersResponse", 0},
-  {6, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[13], "listServicesResponse", 0},
-  {7, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[9], "errorResponse", 0},
-};
-static const uint8_t lookup_15[] = {0, 1, 2, 0, 3, 4, 5, 6};
-
-static const martlet_field fields_16[] = {  // grpc.reflection.v1.ServiceResponse
-  {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
-};
-static const uint8_t lookup_16[] = {0, 1};
-
-static const martlet_field fields_17[] = {  // grpc.reflection.v1alpha.ErrorResponse
-  {1, MARTLET_INT32, 0, 0, NULL, "errorCode", 0},
-  {2, MARTLET_STRING, 0, 0, NULL, "errorMessage", 0},
-};
-static const uint8_t lookup_17[] = {0, 1, 2};
-
-static const martlet_field fields_18[] = {  // grpc.reflection.v1alpha.ExtensionNumberResponse
+static const martlet_field fields_11[] = {  // grpc.reflection.v1.ExtensionNumberResponse
   {1, MARTLET_STRING, 0, 0, NULL, "baseTypeName", 0},
   {2, MARTLET_INT32, 1, 0, NULL, "extensionNumber", 0},
 };
-static const uint8_t lookup_18[] = {0, 1, 2};
+static const uint8_t lookup_11[] = {0, 1, 2};
 
-static const martlet_field fields_19[] = {  // grpc.reflection.v1alpha.ExtensionRequest
+static const martlet_field fields_12[] = {  // grpc.reflection.v1.ExtensionRequest
   {1, MARTLET_STRING, 0, 0, NULL, "containingType", 0},
   {2, MARTLET_INT32, 0, 0, NULL, "extensionNumber", 0},
 };
-static const uint8_t lookup_19[] = {0, 1, 2};
+static const uint8_t lookup_12[] = {0, 1, 2};
 
-static const martlet_field fields_20[] = {  // grpc.reflection.v1alpha.FileDescriptorResponse
+static const martlet_field fields_13[] = {  // grpc.reflection.v1.FileDescriptorResponse
   {1, MARTLET_BYTES, 1, 0, NULL, "fileDescriptorProto", 0},
 };
-static const uint8_t lookup_20[] = {0, 1};
+static const uint8_t lookup_13[] = {0, 1};
 
-static const martlet_field fields_21[] = {  // grpc.reflection.v1alpha.ListServiceResponse
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[24], "service", 0},
+static const martlet_field fields_14[] = {  // grpc.reflection.v1.ListServiceResponse
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[17], "service", 0},
 };
-static const uint8_t lookup_21[] = {0, 1};
+static const uint8_t lookup_14[] = {0, 1};
 
-static const martlet_field fields_22[] = {  // grpc.reflection.v1alpha.ServerReflectionRequest
+static const martlet_field fields_15[] = {  // grpc.reflection.v1.ServerReflectionRequest
   {1, MARTLET_STRING, 0, 0, NULL, "host", 0},
   {3, MARTLET_STRING, 0, 1, NULL, "fileByFilename", 0},
   {4, MARTLET_STRING, 0, 1, NULL, "fileContainingSymbol", 0},
-  {5, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[19], "fileContainingExtension", 0},
+  {5, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[12], "fileContainingExtension", 0},
   {6, MARTLET_STRING, 0, 1, NULL, "allExtensionNumbersOfType", 0},
   {7, MARTLET_STRING, 0, 1, NULL, "listServices", 0},
 };
-static const uint8_t lookup_22[] = {0, 1, 0, 2, 3, 4, 5, 6};
+static const uint8_t lookup_15[] = {0, 1, 0, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_23[] = {  // grpc.reflection.v1alpha.ServerReflectionResponse
+static const martlet_field fields_16[] = {  // grpc.reflection.v1.ServerReflectionResponse
   {1, MARTLET_STRING, 0, 0, NULL, "validHost", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[22], "originalRequest", 0},
-  {4, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[20], "fileDescriptorResponse", 0},
-  {5, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[18], "allExtensionNumbersResponse", 0},
-  {6, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[21], "listServicesResponse", 0},
-  {7, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[17], "errorResponse", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[15], "originalRequest", 0},
+  {4, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[13], "fileDescriptorResponse", 0},
+  {5, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[11], "allExtensionNumbersResponse", 0},
+  {6, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[14], "listServicesResponse", 0},
+  {7, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[10], "errorResponse", 0},
 };
-static const uint8_t lookup_23[] = {0, 1, 2, 0, 3, 4, 5, 6};
+static const uint8_t lookup_16[] = {0, 1, 2, 0, 3, 4, 5, 6};
 
-static const martlet_field fields_24[] = {  // grpc.reflection.v1alpha.ServiceResponse
+static const martlet_field fields_17[] = {  // grpc.reflection.v1.ServiceResponse
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
 };
-static const uint8_t lookup_24[] = {0, 1};
+static const uint8_t lookup_17[] = {0, 1};
 
-static const martlet_field fields_25[] = {  // leasepb.Lease
+static const martlet_field fields_18[] = {  // grpc.reflection.v1alpha.ErrorResponse
+  {1, MARTLET_INT32, 0, 0, NULL, "errorCode", 0},
+  {2, MARTLET_STRING, 0, 0, NULL, "errorMessage", 0},
+};
+static const uint8_t lookup_18[] = {0, 1, 2};
+
+static const martlet_field fields_19[] = {  // grpc.reflection.v1alpha.ExtensionNumberResponse
+  {1, MARTLET_STRING, 0, 0, NULL, "baseTypeName", 0},
+  {2, MARTLET_INT32, 1, 0, NULL, "extensionNumber", 0},
+};
+static const uint8_t lookup_19[] = {0, 1, 2};
+
+static const martlet_field fields_20[] = {  // grpc.reflection.v1alpha.ExtensionRequest
+  {1, MARTLET_STRING, 0, 0, NULL, "containingType", 0},
+  {2, MARTLET_INT32, 0, 0, NULL, "extensionNumber", 0},
+};
+static const uint8_t lookup_20[] = {0, 1, 2};
+
+static const martlet_field fields_21[] = {  // grpc.reflection.v1alpha.FileDescriptorResponse
+  {1, MARTLET_BYTES, 1, 0, NULL, "fileDescriptorProto", 0},
+};
+static const uint8_t lookup_21[] = {0, 1};
+
+static const martlet_field fields_22[] = {  // grpc.reflection.v1alpha.ListServiceResponse
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[25], "service", 0},
+};
+static const uint8_t lookup_22[] = {0, 1};
+
+static const martlet_field fields_23[] = {  // grpc.reflection.v1alpha.ServerReflectionRequest
+  {1, MARTLET_STRING, 0, 0, NULL, "host", 0},
+  {3, MARTLET_STRING, 0, 1, NULL, "fileByFilename", 0},
+  {4, MARTLET_STRING, 0, 1, NULL, "fileContainingSymbol", 0},
+  {5, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[20], "fileContainingExtension", 0},
+  {6, MARTLET_STRING, 0, 1, NULL, "allExtensionNumbersOfType", 0},
+  {7, MARTLET_STRING, 0, 1, NULL, "listServices", 0},
+};
+static const uint8_t lookup_23[] = {0, 1, 0, 2, 3, 4, 5, 6};
+
+static const martlet_field fields_24[] = {  // grpc.reflection.v1alpha.ServerReflectionResponse
+  {1, MARTLET_STRING, 0, 0, NULL, "validHost", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[23], "originalRequest", 0},
+  {4, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[21], "fileDescriptorResponse", 0},
+  {5, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[19], "allExtensionNumbersResponse", 0},
+  {6, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[22], "listServicesResponse", 0},
+  {7, MARTLET_MESSAGE, 0, 1, &martlet_internal_messages[18], "errorResponse", 0},
+};
+static const uint8_t lookup_24[] = {0, 1, 2, 0, 3, 4, 5, 6};
+
+static const martlet_field fields_25[] = {  // grpc.reflection.v1alpha.ServiceResponse
+  {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
+};
+static const uint8_t lookup_25[] = {0, 1};
+
+static const martlet_field fields_26[] = {  // leasepb.Lease
   {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "RemainingTTL", 0},
 };
-static const uint8_t lookup_25[] = {0, 1, 2, 3};
+static const uint8_t lookup_26[] = {0, 1, 2, 3};
 
-static const martlet_field fields_26[] = {  // leasepb.LeaseInternalRequest
+static const martlet_field fields_27[] = {  // leasepb.LeaseInternalRequest
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[68], "LeaseTimeToLiveRequest", 0},
-};
-static const uint8_t lookup_26[] = {0, 1};
-
-static const martlet_field fields_27[] = {  // leasepb.LeaseInternalResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[69], "LeaseTimeToLiveResponse", 0},
 };
 static const uint8_t lookup_27[] = {0, 1};
 
-static const martlet_field fields_28[] = {  // martletpb.AppliedEntriesRequest
+static const martlet_field fields_28[] = {  // leasepb.LeaseInternalResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[69], "LeaseTimeToLiveResponse", 0},
+};
+static const uint8_t lookup_28[] = {0, 1};
+
+static const martlet_field fields_29[] = {  // martletpb.AppliedEntriesRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "after", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "through", 0},
 };
-static const uint8_t lookup_28[] = {0, 1, 2};
+static const uint8_t lookup_29[] = {0, 1, 2};
 
-static const martlet_field fields_29[] = {  // martletpb.AppliedEntriesResponse
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[82], "entries", 0},
+static const martlet_field fields_30[] = {  // martletpb.AppliedEntriesResponse
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[89], "entries", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "previousTerm", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "appliedIndex", 0},
 };
-static const uint8_t lookup_29[] = {0, 1, 2, 3};
+static const uint8_t lookup_30[] = {0, 1, 2, 3};
 
-static const martlet_field fields_30[] = {  // martletpb.BackupDescription
+static const martlet_field fields_31[] = {  // martletpb.AuthTable
+  {1, MARTLET_BOOL, 0, 0, NULL, "isEnabled", 0},
+  {2, MARTLET_UINT64, 0, 0, NULL, "revision", 0},
+  {3, MARTLET_UINT64, 0, 0, NULL, "disableRevision", 0},
+  {4, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[63], "users", 0},
+  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[1], "roles", 0},
+};
+static const uint8_t lookup_31[] = {0, 1, 2, 3, 4, 5};
+
+static const martlet_field fields_32[] = {  // martletpb.BackupDescription
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "start", 0},
   {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "end", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "featureLevel", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "release", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "storeBytes", 0},
+  {7, MARTLET_BYTES, 1, 0, NULL, "formerKeys", 0},
 };
-static const uint8_t lookup_30[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_32[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_31[] = {  // martletpb.BackupRecord
+static const martlet_field fields_33[] = {  // martletpb.BackupRecord
   {1, MARTLET_UINT64, 0, 0, NULL, "term", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "history", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "url", 0},
@@ -259,48 +280,48 @@ static const martlet_field fields_31[] = {  // martletpb.BackupRecord
   {9, MARTLET_UINT64, 0, 0, NULL, "targetMark", 0},
   {10, MARTLET_BOOL, 0, 0, NULL, "isClosed", 0},
   {11, MARTLET_UINT64, 0, 0, NULL, "suspectIndex", 0},
-  {12, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[32], "writer", 0},
+  {12, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[34], "writer", 0},
 };
-static const uint8_t lookup_31[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12};
+static const uint8_t lookup_33[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12};
 
-static const martlet_field fields_32[] = {  // martletpb.BackupWriter
+static const martlet_field fields_34[] = {  // martletpb.BackupWriter
   {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "site", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "inode", 0},
 };
-static const uint8_t lookup_32[] = {0, 1, 2, 3};
-
-static const martlet_field fields_33[] = {  // martletpb.CheckSettingResponse
-  {1, MARTLET_STRING, 0, 0, NULL, "refusal", 0},
-};
-static const uint8_t lookup_33[] = {0, 1};
-
-static const martlet_field fields_34[] = {  // martletpb.ClusterStateRequest
-  {1, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "lineage", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[43], "claim", 0},
-};
 static const uint8_t lookup_34[] = {0, 1, 2, 3};
 
-static const martlet_field fields_35[] = {  // martletpb.ClusterStateResponse
+static const martlet_field fields_35[] = {  // martletpb.CheckSettingResponse
+  {1, MARTLET_STRING, 0, 0, NULL, "refusal", 0},
+};
+static const uint8_t lookup_35[] = {0, 1};
+
+static const martlet_field fields_36[] = {  // martletpb.ClusterStateRequest
+  {1, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
+  {2, MARTLET_UINT64, 0, 0, NULL, "lineage", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[45], "claim", 0},
+};
+static const uint8_t lookup_36[] = {0, 1, 2, 3};
+
+static const martlet_field fields_37[] = {  // martletpb.ClusterStateResponse
   {1, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "serverVersion", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "clusterVersion", 0},
-  {5, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[65], "members", 0},
+  {5, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[72], "members", 0},
   {6, MARTLET_UINT64, 1, 0, NULL, "removedIDs", 0},
   {7, MARTLET_UINT64, 0, 0, NULL, "leaderID", 0},
   {8, MARTLET_UINT64, 0, 0, NULL, "appliedIndex", 0},
   {9, MARTLET_INT64, 0, 0, NULL, "clock", 0},
-  {20, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[60], "v2Offer", 0},
-  {21, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[51], "locations", 0},
-  {22, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[44], "holderReport", 0},
+  {20, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[67], "v2Offer", 0},
+  {21, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[53], "locations", 0},
+  {22, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[46], "holderReport", 0},
   {23, MARTLET_UINT64, 1, 0, NULL, "nearPeerIDs", 0},
   {80, MARTLET_BOOL, 0, 0, NULL, "requiresEncryption", 0},
 };
-static const uint8_t lookup_35[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 10, 11, 12, 13, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 14};
+static const uint8_t lookup_37[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 10, 11, 12, 13, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 14};
 
-static const martlet_field fields_36[] = {  // martletpb.CredentialChange
+static const martlet_field fields_38[] = {  // martletpb.CredentialChange
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[104], "actor", 0},
@@ -313,65 +334,65 @@ static const martlet_field fields_36[] = {  // martletpb.CredentialChange
   {10, MARTLET_STRING, 0, 0, NULL, "revokedUser", 0},
   {11, MARTLET_UINT64, 0, 0, NULL, "revokedTokenID", 0},
   {12, MARTLET_BOOL, 0, 0, NULL, "revokesAllTokens", 0},
-  {13, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[50], "progress", 0},
+  {13, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[52], "progress", 0},
 };
-static const uint8_t lookup_36[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
+static const uint8_t lookup_38[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
 
-static const martlet_field fields_37[] = {  // martletpb.CredentialReceipt
+static const martlet_field fields_39[] = {  // martletpb.CredentialReceipt
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_ENUM, 0, 0, NULL, "outcome", 0},
 };
-static const uint8_t lookup_37[] = {0, 1, 2};
+static const uint8_t lookup_39[] = {0, 1, 2};
 
-static const martlet_field fields_38[] = {  // martletpb.CredentialTable
+static const martlet_field fields_40[] = {  // martletpb.CredentialTable
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[112], "authorities", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "certificates", 0},
   {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[201], "tokens", 0},
-  {4, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[59], "users", 0},
+  {4, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[64], "users", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "requiresTokenRecords", 0},
-  {6, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[50], "members", 0},
-  {7, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[37], "receipts", 0},
+  {6, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[52], "members", 0},
+  {7, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[39], "receipts", 0},
 };
-static const uint8_t lookup_38[] = {0, 1, 2, 3, 4, 5, 6, 7};
+static const uint8_t lookup_40[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_39[] = {  // martletpb.DelegatedRequest
+static const martlet_field fields_41[] = {  // martletpb.DelegatedRequest
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[104], "actor", 0},
   {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[130], "invite", 0},
   {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "certificate", 0},
 };
-static const uint8_t lookup_39[] = {0, 1, 2, 3};
+static const uint8_t lookup_41[] = {0, 1, 2, 3};
 
-static const martlet_field fields_40[] = {  // martletpb.DelegatedResponse
+static const martlet_field fields_42[] = {  // martletpb.DelegatedResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[131], "invite", 0},
   {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[133], "certificate", 0},
 };
-static const uint8_t lookup_40[] = {0, 1, 2};
+static const uint8_t lookup_42[] = {0, 1, 2};
 
-static const martlet_field fields_41[] = {  // martletpb.HashAtIndexRequest
+static const martlet_field fields_43[] = {  // martletpb.HashAtIndexRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "confirmedIndex", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "isStoreCompared", 0},
 };
-static const uint8_t lookup_41[] = {0, 1, 2, 3};
+static const uint8_t lookup_43[] = {0, 1, 2, 3};
 
-static const martlet_field fields_42[] = {  // martletpb.HashAtIndexResponse
+static const martlet_field fields_44[] = {  // martletpb.HashAtIndexResponse
   {1, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "hash", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "isKnown", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "seedIndex", 0},
 };
-static const uint8_t lookup_42[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_44[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_43[] = {  // martletpb.Holder
+static const martlet_field fields_45[] = {  // martletpb.Holder
   {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "generation", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "moves", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "address", 0},
 };
-static const uint8_t lookup_43[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_45[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_44[] = {  // martletpb.HolderReport
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[45], "holders", 0},
+static const martlet_field fields_46[] = {  // martletpb.HolderReport
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[47], "holders", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "instance", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "isDisplaced", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "bounds", 0},
@@ -381,56 +402,65 @@ static const martlet_field fields_44[] = {  // martletpb.HolderReport
   {8, MARTLET_BOOL, 0, 0, NULL, "hasSeenCopies", 0},
   {9, MARTLET_BOOL, 0, 0, NULL, "isGranted", 0},
 };
-static const uint8_t lookup_44[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
+static const uint8_t lookup_46[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
 
-static const martlet_field fields_45[] = {  // martletpb.HolderTable
+static const martlet_field fields_47[] = {  // martletpb.HolderTable
   {1, MARTLET_UINT64, 0, 0, NULL, "lineage", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[43], "own", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[43], "peers", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[45], "own", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[45], "peers", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "firstBounds", 0},
 };
-static const uint8_t lookup_45[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_47[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_46[] = {  // martletpb.LeaseRenewRequest
+static const martlet_field fields_48[] = {  // martletpb.LeaseRenewRequest
   {1, MARTLET_INT64, 1, 0, NULL, "IDs", 0},
 };
-static const uint8_t lookup_46[] = {0, 1};
+static const uint8_t lookup_48[] = {0, 1};
 
-static const martlet_field fields_47[] = {  // martletpb.LeaseRenewResponse
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[48], "renewals", 0},
-};
-static const uint8_t lookup_47[] = {0, 1};
-
-static const martlet_field fields_48[] = {  // martletpb.LeaseRenewal
-  {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
-  {2, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
-};
-static const uint8_t lookup_48[] = {0, 1, 2};
-
-static const martlet_field fields_49[] = {  // martletpb.LimitTable
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[137], "limits", 0},
+static const martlet_field fields_49[] = {  // martletpb.LeaseRenewResponse
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[50], "renewals", 0},
 };
 static const uint8_t lookup_49[] = {0, 1};
 
-static const martlet_field fields_50[] = {  // martletpb.MemberEpoch
-  {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "epoch", 0},
+static const martlet_field fields_50[] = {  // martletpb.LeaseRenewal
+  {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
+  {2, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
 };
 static const uint8_t lookup_50[] = {0, 1, 2};
 
-static const martlet_field fields_51[] = {  // martletpb.MemberLocation
+static const martlet_field fields_51[] = {  // martletpb.LimitTable
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[137], "limits", 0},
+};
+static const uint8_t lookup_51[] = {0, 1};
+
+static const martlet_field fields_52[] = {  // martletpb.MemberEpoch
+  {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
+  {2, MARTLET_UINT64, 0, 0, NULL, "epoch", 0},
+};
+static const uint8_t lookup_52[] = {0, 1, 2};
+
+static const martlet_field fields_53[] = {  // martletpb.MemberLocation
   {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "peerURL", 0},
 };
-static const uint8_t lookup_51[] = {0, 1, 2};
+static const uint8_t lookup_53[] = {0, 1, 2};
 
-static const martlet_field fields_53[] = {  // martletpb.MemberSettingsRequest
+static const martlet_field fields_55[] = {  // martletpb.MemberSettingsRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "version", 0},
   {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[191], "proposed", 0},
 };
-static const uint8_t lookup_53[] = {0, 1, 2};
+static const uint8_t lookup_55[] = {0, 1, 2};
 
-static const martlet_field fields_54[] = {  // martletpb.PeerGreeting
+static const martlet_field fields_56[] = {  // martletpb.MemberTable
+  {1, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[62], "members", 0},
+  {3, MARTLET_UINT64, 1, 0, NULL, "removedIDs", 0},
+  {5, MARTLET_STRING, 0, 0, NULL, "clusterVersion", 0},
+  {15, MARTLET_UINT64, 0, 0, NULL, "formatVersion", 0},
+};
+static const uint8_t lookup_56[] = {0, 1, 2, 3, 0, 4, 0, 0, 0, 0, 0, 0, 0, 0, 0, 5};
+
+static const martlet_field fields_57[] = {  // martletpb.PeerGreeting
   {1, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "protocolVersion", 0},
@@ -439,142 +469,179 @@ static const martlet_field fields_54[] = {  // martletpb.PeerGreeting
   {6, MARTLET_UINT64, 0, 0, NULL, "offeredLevel", 0},
   {7, MARTLET_INT64, 0, 0, NULL, "leaderPriority", 0},
   {8, MARTLET_UINT64, 0, 0, NULL, "instance", 0},
-  {9, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[45], "holders", 0},
+  {9, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[47], "holders", 0},
 };
-static const uint8_t lookup_54[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
+static const uint8_t lookup_57[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
 
-static const martlet_field fields_55[] = {  // martletpb.RaftBatch
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[84], "messages", 0},
+static const martlet_field fields_58[] = {  // martletpb.RaftBatch
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[91], "messages", 0},
 };
-static const uint8_t lookup_55[] = {0, 1};
+static const uint8_t lookup_58[] = {0, 1};
 
-static const martlet_field fields_56[] = {  // martletpb.SettingTable
+static const martlet_field fields_59[] = {  // martletpb.SettingTable
   {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[191], "settings", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "version", 0},
 };
-static const uint8_t lookup_56[] = {0, 1, 2};
+static const uint8_t lookup_59[] = {0, 1, 2};
 
-static const martlet_field fields_57[] = {  // martletpb.SnapshotChunk
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[84], "head", 0},
+static const martlet_field fields_60[] = {  // martletpb.SnapshotChunk
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[91], "head", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "bytesMax", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "offset", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "data", 0},
   {5, MARTLET_BYTES, 0, 0, NULL, "sha256", 0},
 };
-static const uint8_t lookup_57[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_60[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_58[] = {  // martletpb.SnapshotProgress
+static const martlet_field fields_61[] = {  // martletpb.SnapshotProgress
   {1, MARTLET_UINT64, 0, 0, NULL, "receivedBytes", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isComplete", 0},
 };
-static const uint8_t lookup_58[] = {0, 1, 2};
+static const uint8_t lookup_61[] = {0, 1, 2};
 
-static const martlet_field fields_59[] = {  // martletpb.UserRevocation
+static const martlet_field fields_62[] = {  // martletpb.StoredMember
+  {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
+  {2, MARTLET_STRING, 0, 0, NULL, "name", 0},
+  {3, MARTLET_STRING, 1, 0, NULL, "peerUrls", 0},
+  {4, MARTLET_STRING, 1, 0, NULL, "clientUrls", 0},
+  {5, MARTLET_BOOL, 0, 0, NULL, "isLearner", 0},
+  {6, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
+  {7, MARTLET_STRING, 0, 0, NULL, "reservedName", 0},
+};
+static const uint8_t lookup_62[] = {0, 1, 2, 3, 4, 5, 6, 7};
+
+static const martlet_field fields_63[] = {  // martletpb.StoredUser
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[2], "user", 0},
+  {2, MARTLET_UINT64, 0, 0, NULL, "credentialRevision", 0},
+};
+static const uint8_t lookup_63[] = {0, 1, 2};
+
+static const martlet_field fields_64[] = {  // martletpb.UserRevocation
   {1, MARTLET_STRING, 0, 0, NULL, "user", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "generation", 0},
   {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[104], "revoker", 0},
 };
-static const uint8_t lookup_59[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_64[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_60[] = {  // martletpb.V2Offer
+static const martlet_field fields_65[] = {  // martletpb.V2Copy
+  {1, MARTLET_UINT64, 0, 0, NULL, "lastTerm", 0},
+  {2, MARTLET_UINT64, 0, 0, NULL, "lastIndex", 0},
+  {3, MARTLET_INT64, 0, 0, NULL, "index", 0},
+  {4, MARTLET_INT64, 0, 0, NULL, "revision", 0},
+  {5, MARTLET_BOOL, 0, 0, NULL, "isSettled", 0},
+  {6, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[66], "nodes", 0},
+};
+static const uint8_t lookup_65[] = {0, 1, 2, 3, 4, 5, 6};
+
+static const martlet_field fields_66[] = {  // martletpb.V2CopyNode
+  {1, MARTLET_BYTES, 0, 0, NULL, "path", 0},
+  {2, MARTLET_BYTES, 0, 0, NULL, "value", 0},
+  {3, MARTLET_INT64, 0, 0, NULL, "expiration", 0},
+  {4, MARTLET_INT64, 0, 0, NULL, "createdIndex", 0},
+  {5, MARTLET_INT64, 0, 0, NULL, "modifiedIndex", 0},
+  {6, MARTLET_BOOL, 0, 0, NULL, "isDirectory", 0},
+};
+static const uint8_t lookup_66[] = {0, 1, 2, 3, 4, 5, 6};
+
+static const martlet_field fields_67[] = {  // martletpb.V2Offer
   {1, MARTLET_UINT64, 0, 0, NULL, "lastTerm", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "lastIndex", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "hasKeys", 0},
   {4, MARTLET_BOOL, 0, 0, NULL, "isSettled", 0},
 };
-static const uint8_t lookup_60[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_67[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_61[] = {  // membershippb.Attributes
+static const martlet_field fields_68[] = {  // membershippb.Attributes
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 1, 0, NULL, "clientUrls", 0},
 };
-static const uint8_t lookup_61[] = {0, 1, 2};
+static const uint8_t lookup_68[] = {0, 1, 2};
 
-static const martlet_field fields_62[] = {  // membershippb.ClusterMemberAttrSetRequest
+static const martlet_field fields_69[] = {  // membershippb.ClusterMemberAttrSetRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[61], "memberAttributes", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[68], "memberAttributes", 0},
 };
-static const uint8_t lookup_62[] = {0, 1, 2};
+static const uint8_t lookup_69[] = {0, 1, 2};
 
-static const martlet_field fields_63[] = {  // membershippb.ClusterVersionSetRequest
+static const martlet_field fields_70[] = {  // membershippb.ClusterVersionSetRequest
   {1, MARTLET_STRING, 0, 0, NULL, "ver", 0},
 };
-static const uint8_t lookup_63[] = {0, 1};
+static const uint8_t lookup_70[] = {0, 1};
 
-static const martlet_field fields_64[] = {  // membershippb.DowngradeInfoSetRequest
+static const martlet_field fields_71[] = {  // membershippb.DowngradeInfoSetRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "enabled", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "ver", 0},
 };
-static const uint8_t lookup_64[] = {0, 1, 2};
+static const uint8_t lookup_71[] = {0, 1, 2};
 
-static const martlet_field fields_65[] = {  // membershippb.Member
+static const martlet_field fields_72[] = {  // membershippb.Member
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[66], "raftAttributes", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[61], "memberAttributes", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[73], "raftAttributes", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[68], "memberAttributes", 0},
 };
-static const uint8_t lookup_65[] = {0, 1, 2, 3};
+static const uint8_t lookup_72[] = {0, 1, 2, 3};
 
-static const martlet_field fields_66[] = {  // membershippb.RaftAttributes
+static const martlet_field fields_73[] = {  // membershippb.RaftAttributes
   {1, MARTLET_STRING, 1, 0, NULL, "peerUrls", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isLearner", 0},
   {2000, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
   {2001, MARTLET_STRING, 0, 0, NULL, "reservedName", 0},
 };
-static const uint8_t lookup_66[] = {0, 1, 2};
+static const uint8_t lookup_73[] = {0, 1, 2};
 
-static const martlet_field fields_67[] = {  // otlp.AnyValue
+static const martlet_field fields_74[] = {  // otlp.AnyValue
   {1, MARTLET_STRING, 0, 1, NULL, "stringValue", 0},
   {2, MARTLET_BOOL, 0, 1, NULL, "boolValue", 0},
   {3, MARTLET_INT64, 0, 1, NULL, "intValue", 0},
 };
-static const uint8_t lookup_67[] = {0, 1, 2, 3};
+static const uint8_t lookup_74[] = {0, 1, 2, 3};
 
-static const martlet_field fields_68[] = {  // otlp.ExportTracePartialSuccess
+static const martlet_field fields_75[] = {  // otlp.ExportTracePartialSuccess
   {1, MARTLET_INT64, 0, 0, NULL, "rejectedSpans", 0},
 };
-static const uint8_t lookup_68[] = {0, 1};
+static const uint8_t lookup_75[] = {0, 1};
 
-static const martlet_field fields_69[] = {  // otlp.ExportTraceServiceRequest
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[74], "resourceSpans", 0},
+static const martlet_field fields_76[] = {  // otlp.ExportTraceServiceRequest
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[81], "resourceSpans", 0},
 };
-static const uint8_t lookup_69[] = {0, 1};
+static const uint8_t lookup_76[] = {0, 1};
 
-static const martlet_field fields_70[] = {  // otlp.ExportTraceServiceResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[68], "partialSuccess", 0},
+static const martlet_field fields_77[] = {  // otlp.ExportTraceServiceResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[75], "partialSuccess", 0},
 };
-static const uint8_t lookup_70[] = {0, 1};
+static const uint8_t lookup_77[] = {0, 1};
 
-static const martlet_field fields_71[] = {  // otlp.InstrumentationScope
+static const martlet_field fields_78[] = {  // otlp.InstrumentationScope
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "version", 0},
 };
-static const uint8_t lookup_71[] = {0, 1, 2};
+static const uint8_t lookup_78[] = {0, 1, 2};
 
-static const martlet_field fields_72[] = {  // otlp.KeyValue
+static const martlet_field fields_79[] = {  // otlp.KeyValue
   {1, MARTLET_STRING, 0, 0, NULL, "key", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[67], "value", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[74], "value", 0},
 };
-static const uint8_t lookup_72[] = {0, 1, 2};
+static const uint8_t lookup_79[] = {0, 1, 2};
 
-static const martlet_field fields_73[] = {  // otlp.Resource
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[72], "attributes", 0},
+static const martlet_field fields_80[] = {  // otlp.Resource
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[79], "attributes", 0},
 };
-static const uint8_t lookup_73[] = {0, 1};
+static const uint8_t lookup_80[] = {0, 1};
 
-static const martlet_field fields_74[] = {  // otlp.ResourceSpans
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[73], "resource", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[75], "scopeSpans", 0},
+static const martlet_field fields_81[] = {  // otlp.ResourceSpans
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[80], "resource", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[82], "scopeSpans", 0},
 };
-static const uint8_t lookup_74[] = {0, 1, 2};
+static const uint8_t lookup_81[] = {0, 1, 2};
 
-static const martlet_field fields_75[] = {  // otlp.ScopeSpans
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[71], "scope", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[76], "spans", 0},
+static const martlet_field fields_82[] = {  // otlp.ScopeSpans
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[78], "scope", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[83], "spans", 0},
 };
-static const uint8_t lookup_75[] = {0, 1, 2};
+static const uint8_t lookup_82[] = {0, 1, 2};
 
-static const martlet_field fields_76[] = {  // otlp.Span
+static const martlet_field fields_83[] = {  // otlp.Span
   {1, MARTLET_BYTES, 0, 0, NULL, "traceId", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "spanId", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "traceState", 0},
@@ -583,98 +650,98 @@ static const martlet_field fields_76[] = {  // otlp.Span
   {6, MARTLET_ENUM, 0, 0, NULL, "kind", 0},
   {7, MARTLET_FIXED64, 0, 0, NULL, "startTimeUnixNano", 0},
   {8, MARTLET_FIXED64, 0, 0, NULL, "endTimeUnixNano", 0},
-  {9, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[72], "attributes", 0},
+  {9, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[79], "attributes", 0},
   {12, MARTLET_UINT32, 0, 0, NULL, "droppedEventsCount", 0},
   {14, MARTLET_UINT32, 0, 0, NULL, "droppedLinksCount", 0},
-  {15, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[77], "status", 0},
+  {15, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[84], "status", 0},
 };
-static const uint8_t lookup_76[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 10, 0, 11, 12};
+static const uint8_t lookup_83[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 10, 0, 11, 12};
 
-static const martlet_field fields_77[] = {  // otlp.Status
+static const martlet_field fields_84[] = {  // otlp.Status
   {2, MARTLET_STRING, 0, 0, NULL, "message", 0},
   {3, MARTLET_ENUM, 0, 0, NULL, "code", 0},
 };
-static const uint8_t lookup_77[] = {0, 0, 1, 2};
+static const uint8_t lookup_84[] = {0, 0, 1, 2};
 
-static const martlet_field fields_78[] = {  // raftpb.ConfChange
+static const martlet_field fields_85[] = {  // raftpb.ConfChange
   {1, MARTLET_UINT64, 0, 0, NULL, "id", 0},
   {2, MARTLET_ENUM, 0, 0, NULL, "type", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "nodeId", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "context", 0},
 };
-static const uint8_t lookup_78[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_85[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_79[] = {  // raftpb.ConfChangeSingle
+static const martlet_field fields_86[] = {  // raftpb.ConfChangeSingle
   {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "nodeId", 0},
 };
-static const uint8_t lookup_79[] = {0, 1, 2};
+static const uint8_t lookup_86[] = {0, 1, 2};
 
-static const martlet_field fields_80[] = {  // raftpb.ConfChangeV2
+static const martlet_field fields_87[] = {  // raftpb.ConfChangeV2
   {1, MARTLET_ENUM, 0, 0, NULL, "transition", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[79], "changes", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[86], "changes", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "context", 0},
 };
-static const uint8_t lookup_80[] = {0, 1, 2, 3};
+static const uint8_t lookup_87[] = {0, 1, 2, 3};
 
-static const martlet_field fields_81[] = {  // raftpb.ConfState
+static const martlet_field fields_88[] = {  // raftpb.ConfState
   {1, MARTLET_UINT64, 1, 0, NULL, "voters", 0},
   {2, MARTLET_UINT64, 1, 0, NULL, "learners", 0},
   {3, MARTLET_UINT64, 1, 0, NULL, "votersOutgoing", 0},
   {4, MARTLET_UINT64, 1, 0, NULL, "learnersNext", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "autoLeave", 0},
 };
-static const uint8_t lookup_81[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_88[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_82[] = {  // raftpb.Entry
+static const martlet_field fields_89[] = {  // raftpb.Entry
   {1, MARTLET_ENUM, 0, 0, NULL, "Type", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "Term", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "Index", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "Data", 0},
 };
-static const uint8_t lookup_82[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_89[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_83[] = {  // raftpb.HardState
+static const martlet_field fields_90[] = {  // raftpb.HardState
   {1, MARTLET_UINT64, 0, 0, NULL, "term", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "vote", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "commit", 0},
 };
-static const uint8_t lookup_83[] = {0, 1, 2, 3};
+static const uint8_t lookup_90[] = {0, 1, 2, 3};
 
-static const martlet_field fields_84[] = {  // raftpb.Message
+static const martlet_field fields_91[] = {  // raftpb.Message
   {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "to", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "from", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "term", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "logTerm", 0},
   {6, MARTLET_UINT64, 0, 0, NULL, "index", 0},
-  {7, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[82], "entries", 0},
+  {7, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[89], "entries", 0},
   {8, MARTLET_UINT64, 0, 0, NULL, "commit", 0},
-  {9, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[85], "snapshot", 0},
+  {9, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[92], "snapshot", 0},
   {10, MARTLET_BOOL, 0, 0, NULL, "reject", 0},
   {11, MARTLET_UINT64, 0, 0, NULL, "rejectHint", 0},
   {12, MARTLET_BYTES, 0, 0, NULL, "context", 0},
   {13, MARTLET_UINT64, 0, 0, NULL, "vote", 0},
-  {14, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[84], "responses", 0},
+  {14, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[91], "responses", 0},
 };
-static const uint8_t lookup_84[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14};
+static const uint8_t lookup_91[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14};
 
-static const martlet_field fields_85[] = {  // raftpb.Snapshot
+static const martlet_field fields_92[] = {  // raftpb.Snapshot
   {1, MARTLET_BYTES, 0, 0, NULL, "data", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[86], "metadata", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[93], "metadata", 0},
 };
-static const uint8_t lookup_85[] = {0, 1, 2};
+static const uint8_t lookup_92[] = {0, 1, 2};
 
-static const martlet_field fields_86[] = {  // raftpb.SnapshotMetadata
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[81], "confState", 0},
+static const martlet_field fields_93[] = {  // raftpb.SnapshotMetadata
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[88], "confState", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "term", 0},
 };
-static const uint8_t lookup_86[] = {0, 1, 2, 3};
+static const uint8_t lookup_93[] = {0, 1, 2, 3};
 
-const unsigned martlet_internal_message_count = 87;
+const unsigned martlet_internal_message_count = 94;
 
-const martlet_message martlet_internal_messages[87] = {
+const martlet_message martlet_internal_messages[94] = {
   {&etcdserverpb__begin_history_request__descriptor, fields_0, lookup_0, 4, 3},
   {&etcdserverpb__corruption_report__descriptor, fields_1, lookup_1, 12, 7},
   {&etcdserverpb__empty_response__descriptor, NULL, NULL, 0, 0},
@@ -683,83 +750,90 @@ const martlet_message martlet_internal_messages[87] = {
   {&etcdserverpb__internal_raft_request__descriptor, fields_5, lookup_5, 101, 41},
   {&etcdserverpb__lease_maintenance_request__descriptor, fields_6, lookup_6, 4, 3},
   {&etcdserverpb__member_hash__descriptor, fields_7, lookup_7, 5, 4},
-  {&etcdserverpb__request_header__descriptor, fields_8, lookup_8, 4, 4},
-  {&grpc__reflection__v1__error_response__descriptor, fields_9, lookup_9, 3, 2},
-  {&grpc__reflection__v1__extension_number_response__descriptor, fields_10, lookup_10, 3, 2},
-  {&grpc__reflection__v1__extension_request__descriptor, fields_11, lookup_11, 3, 2},
-  {&grpc__reflection__v1__file_descriptor_response__descriptor, fields_12, lookup_12, 2, 1},
-  {&grpc__reflection__v1__list_service_response__descriptor, fields_13, lookup_13, 2, 1},
-  {&grpc__reflection__v1__server_reflection_request__descriptor, fields_14, lookup_14, 8, 6},
-  {&grpc__reflection__v1__server_reflection_response__descriptor, fields_15, lookup_15, 8, 6},
-  {&grpc__reflection__v1__service_response__descriptor, fields_16, lookup_16, 2, 1},
-  {&grpc__reflection__v1alpha__error_response__descriptor, fields_17, lookup_17, 3, 2},
-  {&grpc__reflection__v1alpha__extension_number_response__descriptor, fields_18, lookup_18, 3, 2},
-  {&grpc__reflection__v1alpha__extension_request__descriptor, fields_19, lookup_19, 3, 2},
-  {&grpc__reflection__v1alpha__file_descriptor_response__descriptor, fields_20, lookup_20, 2, 1},
-  {&grpc__reflection__v1alpha__list_service_response__descriptor, fields_21, lookup_21, 2, 1},
-  {&grpc__reflection__v1alpha__server_reflection_request__descriptor, fields_22, lookup_22, 8, 6},
-  {&grpc__reflection__v1alpha__server_reflection_response__descriptor, fields_23, lookup_23, 8, 6},
-  {&grpc__reflection__v1alpha__service_response__descriptor, fields_24, lookup_24, 2, 1},
-  {&leasepb__lease__descriptor, fields_25, lookup_25, 4, 3},
-  {&leasepb__lease_internal_request__descriptor, fields_26, lookup_26, 2, 1},
-  {&leasepb__lease_internal_response__descriptor, fields_27, lookup_27, 2, 1},
-  {&martletpb__applied_entries_request__descriptor, fields_28, lookup_28, 3, 2},
-  {&martletpb__applied_entries_response__descriptor, fields_29, lookup_29, 4, 3},
-  {&martletpb__backup_description__descriptor, fields_30, lookup_30, 7, 6},
-  {&martletpb__backup_record__descriptor, fields_31, lookup_31, 13, 12},
-  {&martletpb__backup_writer__descriptor, fields_32, lookup_32, 4, 3},
-  {&martletpb__check_setting_response__descriptor, fields_33, lookup_33, 2, 1},
-  {&martletpb__cluster_state_request__descriptor, fields_34, lookup_34, 4, 3},
-  {&martletpb__cluster_state_response__descriptor, fields_35, lookup_35, 81, 14},
-  {&martletpb__credential_change__descriptor, fields_36, lookup_36, 14, 13},
-  {&martletpb__credential_receipt__descriptor, fields_37, lookup_37, 3, 2},
-  {&martletpb__credential_table__descriptor, fields_38, lookup_38, 8, 7},
-  {&martletpb__delegated_request__descriptor, fields_39, lookup_39, 4, 3},
-  {&martletpb__delegated_response__descriptor, fields_40, lookup_40, 3, 2},
-  {&martletpb__hash_at_index_request__descriptor, fields_41, lookup_41, 4, 3},
-  {&martletpb__hash_at_index_response__descriptor, fields_42, lookup_42, 5, 4},
-  {&martletpb__holder__descriptor, fields_43, lookup_43, 5, 4},
-  {&martletpb__holder_report__descriptor, fields_44, lookup_44, 10, 9},
-  {&martletpb__holder_table__descriptor, fields_45, lookup_45, 5, 4},
-  {&martletpb__lease_renew_request__descriptor, fields_46, lookup_46, 2, 1},
-  {&martletpb__lease_renew_response__descriptor, fields_47, lookup_47, 2, 1},
-  {&martletpb__lease_renewal__descriptor, fields_48, lookup_48, 3, 2},
-  {&martletpb__limit_table__descriptor, fields_49, lookup_49, 2, 1},
-  {&martletpb__member_epoch__descriptor, fields_50, lookup_50, 3, 2},
-  {&martletpb__member_location__descriptor, fields_51, lookup_51, 3, 2},
+  {&etcdserverpb__membership_change_request__descriptor, fields_8, lookup_8, 1, 7},
+  {&etcdserverpb__request_header__descriptor, fields_9, lookup_9, 4, 4},
+  {&grpc__reflection__v1__error_response__descriptor, fields_10, lookup_10, 3, 2},
+  {&grpc__reflection__v1__extension_number_response__descriptor, fields_11, lookup_11, 3, 2},
+  {&grpc__reflection__v1__extension_request__descriptor, fields_12, lookup_12, 3, 2},
+  {&grpc__reflection__v1__file_descriptor_response__descriptor, fields_13, lookup_13, 2, 1},
+  {&grpc__reflection__v1__list_service_response__descriptor, fields_14, lookup_14, 2, 1},
+  {&grpc__reflection__v1__server_reflection_request__descriptor, fields_15, lookup_15, 8, 6},
+  {&grpc__reflection__v1__server_reflection_response__descriptor, fields_16, lookup_16, 8, 6},
+  {&grpc__reflection__v1__service_response__descriptor, fields_17, lookup_17, 2, 1},
+  {&grpc__reflection__v1alpha__error_response__descriptor, fields_18, lookup_18, 3, 2},
+  {&grpc__reflection__v1alpha__extension_number_response__descriptor, fields_19, lookup_19, 3, 2},
+  {&grpc__reflection__v1alpha__extension_request__descriptor, fields_20, lookup_20, 3, 2},
+  {&grpc__reflection__v1alpha__file_descriptor_response__descriptor, fields_21, lookup_21, 2, 1},
+  {&grpc__reflection__v1alpha__list_service_response__descriptor, fields_22, lookup_22, 2, 1},
+  {&grpc__reflection__v1alpha__server_reflection_request__descriptor, fields_23, lookup_23, 8, 6},
+  {&grpc__reflection__v1alpha__server_reflection_response__descriptor, fields_24, lookup_24, 8, 6},
+  {&grpc__reflection__v1alpha__service_response__descriptor, fields_25, lookup_25, 2, 1},
+  {&leasepb__lease__descriptor, fields_26, lookup_26, 4, 3},
+  {&leasepb__lease_internal_request__descriptor, fields_27, lookup_27, 2, 1},
+  {&leasepb__lease_internal_response__descriptor, fields_28, lookup_28, 2, 1},
+  {&martletpb__applied_entries_request__descriptor, fields_29, lookup_29, 3, 2},
+  {&martletpb__applied_entries_response__descriptor, fields_30, lookup_30, 4, 3},
+  {&martletpb__auth_table__descriptor, fields_31, lookup_31, 6, 5},
+  {&martletpb__backup_description__descriptor, fields_32, lookup_32, 8, 7},
+  {&martletpb__backup_record__descriptor, fields_33, lookup_33, 13, 12},
+  {&martletpb__backup_writer__descriptor, fields_34, lookup_34, 4, 3},
+  {&martletpb__check_setting_response__descriptor, fields_35, lookup_35, 2, 1},
+  {&martletpb__cluster_state_request__descriptor, fields_36, lookup_36, 4, 3},
+  {&martletpb__cluster_state_response__descriptor, fields_37, lookup_37, 81, 14},
+  {&martletpb__credential_change__descriptor, fields_38, lookup_38, 14, 13},
+  {&martletpb__credential_receipt__descriptor, fields_39, lookup_39, 3, 2},
+  {&martletpb__credential_table__descriptor, fields_40, lookup_40, 8, 7},
+  {&martletpb__delegated_request__descriptor, fields_41, lookup_41, 4, 3},
+  {&martletpb__delegated_response__descriptor, fields_42, lookup_42, 3, 2},
+  {&martletpb__hash_at_index_request__descriptor, fields_43, lookup_43, 4, 3},
+  {&martletpb__hash_at_index_response__descriptor, fields_44, lookup_44, 5, 4},
+  {&martletpb__holder__descriptor, fields_45, lookup_45, 5, 4},
+  {&martletpb__holder_report__descriptor, fields_46, lookup_46, 10, 9},
+  {&martletpb__holder_table__descriptor, fields_47, lookup_47, 5, 4},
+  {&martletpb__lease_renew_request__descriptor, fields_48, lookup_48, 2, 1},
+  {&martletpb__lease_renew_response__descriptor, fields_49, lookup_49, 2, 1},
+  {&martletpb__lease_renewal__descriptor, fields_50, lookup_50, 3, 2},
+  {&martletpb__limit_table__descriptor, fields_51, lookup_51, 2, 1},
+  {&martletpb__member_epoch__descriptor, fields_52, lookup_52, 3, 2},
+  {&martletpb__member_location__descriptor, fields_53, lookup_53, 3, 2},
   {&martletpb__member_report_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__member_settings_request__descriptor, fields_53, lookup_53, 3, 2},
-  {&martletpb__peer_greeting__descriptor, fields_54, lookup_54, 10, 9},
-  {&martletpb__raft_batch__descriptor, fields_55, lookup_55, 2, 1},
-  {&martletpb__setting_table__descriptor, fields_56, lookup_56, 3, 2},
-  {&martletpb__snapshot_chunk__descriptor, fields_57, lookup_57, 6, 5},
-  {&martletpb__snapshot_progress__descriptor, fields_58, lookup_58, 3, 2},
-  {&martletpb__user_revocation__descriptor, fields_59, lookup_59, 5, 4},
-  {&martletpb__v2_offer__descriptor, fields_60, lookup_60, 5, 4},
-  {&membershippb__attributes__descriptor, fields_61, lookup_61, 3, 2},
-  {&membershippb__cluster_member_attr_set_request__descriptor, fields_62, lookup_62, 3, 2},
-  {&membershippb__cluster_version_set_request__descriptor, fields_63, lookup_63, 2, 1},
-  {&membershippb__downgrade_info_set_request__descriptor, fields_64, lookup_64, 3, 2},
-  {&membershippb__member__descriptor, fields_65, lookup_65, 4, 3},
-  {&membershippb__raft_attributes__descriptor, fields_66, lookup_66, 3, 4},
-  {&otlp__any_value__descriptor, fields_67, lookup_67, 4, 3},
-  {&otlp__export_trace_partial_success__descriptor, fields_68, lookup_68, 2, 1},
-  {&otlp__export_trace_service_request__descriptor, fields_69, lookup_69, 2, 1},
-  {&otlp__export_trace_service_response__descriptor, fields_70, lookup_70, 2, 1},
-  {&otlp__instrumentation_scope__descriptor, fields_71, lookup_71, 3, 2},
-  {&otlp__key_value__descriptor, fields_72, lookup_72, 3, 2},
-  {&otlp__resource__descriptor, fields_73, lookup_73, 2, 1},
-  {&otlp__resource_spans__descriptor, fields_74, lookup_74, 3, 2},
-  {&otlp__scope_spans__descriptor, fields_75, lookup_75, 3, 2},
-  {&otlp__span__descriptor, fields_76, lookup_76, 16, 12},
-  {&otlp__status__descriptor, fields_77, lookup_77, 4, 2},
-  {&raftpb__conf_change__descriptor, fields_78, lookup_78, 5, 4},
-  {&raftpb__conf_change_single__descriptor, fields_79, lookup_79, 3, 2},
-  {&raftpb__conf_change_v2__descriptor, fields_80, lookup_80, 4, 3},
-  {&raftpb__conf_state__descriptor, fields_81, lookup_81, 6, 5},
-  {&raftpb__entry__descriptor, fields_82, lookup_82, 5, 4},
-  {&raftpb__hard_state__descriptor, fields_83, lookup_83, 4, 3},
-  {&raftpb__message__descriptor, fields_84, lookup_84, 15, 14},
-  {&raftpb__snapshot__descriptor, fields_85, lookup_85, 3, 2},
-  {&raftpb__snapshot_metadata__descriptor, fields_86, lookup_86, 4, 3},
+  {&martletpb__member_settings_request__descriptor, fields_55, lookup_55, 3, 2},
+  {&martletpb__member_table__descriptor, fields_56, lookup_56, 16, 5},
+  {&martletpb__peer_greeting__descriptor, fields_57, lookup_57, 10, 9},
+  {&martletpb__raft_batch__descriptor, fields_58, lookup_58, 2, 1},
+  {&martletpb__setting_table__descriptor, fields_59, lookup_59, 3, 2},
+  {&martletpb__snapshot_chunk__descriptor, fields_60, lookup_60, 6, 5},
+  {&martletpb__snapshot_progress__descriptor, fields_61, lookup_61, 3, 2},
+  {&martletpb__stored_member__descriptor, fields_62, lookup_62, 8, 7},
+  {&martletpb__stored_user__descriptor, fields_63, lookup_63, 3, 2},
+  {&martletpb__user_revocation__descriptor, fields_64, lookup_64, 5, 4},
+  {&martletpb__v2_copy__descriptor, fields_65, lookup_65, 7, 6},
+  {&martletpb__v2_copy_node__descriptor, fields_66, lookup_66, 7, 6},
+  {&martletpb__v2_offer__descriptor, fields_67, lookup_67, 5, 4},
+  {&membershippb__attributes__descriptor, fields_68, lookup_68, 3, 2},
+  {&membershippb__cluster_member_attr_set_request__descriptor, fields_69, lookup_69, 3, 2},
+  {&membershippb__cluster_version_set_request__descriptor, fields_70, lookup_70, 2, 1},
+  {&membershippb__downgrade_info_set_request__descriptor, fields_71, lookup_71, 3, 2},
+  {&membershippb__member__descriptor, fields_72, lookup_72, 4, 3},
+  {&membershippb__raft_attributes__descriptor, fields_73, lookup_73, 3, 4},
+  {&otlp__any_value__descriptor, fields_74, lookup_74, 4, 3},
+  {&otlp__export_trace_partial_success__descriptor, fields_75, lookup_75, 2, 1},
+  {&otlp__export_trace_service_request__descriptor, fields_76, lookup_76, 2, 1},
+  {&otlp__export_trace_service_response__descriptor, fields_77, lookup_77, 2, 1},
+  {&otlp__instrumentation_scope__descriptor, fields_78, lookup_78, 3, 2},
+  {&otlp__key_value__descriptor, fields_79, lookup_79, 3, 2},
+  {&otlp__resource__descriptor, fields_80, lookup_80, 2, 1},
+  {&otlp__resource_spans__descriptor, fields_81, lookup_81, 3, 2},
+  {&otlp__scope_spans__descriptor, fields_82, lookup_82, 3, 2},
+  {&otlp__span__descriptor, fields_83, lookup_83, 16, 12},
+  {&otlp__status__descriptor, fields_84, lookup_84, 4, 2},
+  {&raftpb__conf_change__descriptor, fields_85, lookup_85, 5, 4},
+  {&raftpb__conf_change_single__descriptor, fields_86, lookup_86, 3, 2},
+  {&raftpb__conf_change_v2__descriptor, fields_87, lookup_87, 4, 3},
+  {&raftpb__conf_state__descriptor, fields_88, lookup_88, 6, 5},
+  {&raftpb__entry__descriptor, fields_89, lookup_89, 5, 4},
+  {&raftpb__hard_state__descriptor, fields_90, lookup_90, 4, 3},
+  {&raftpb__message__descriptor, fields_91, lookup_91, 15, 14},
+  {&raftpb__snapshot__descriptor, fields_92, lookup_92, 3, 2},
+  {&raftpb__snapshot_metadata__descriptor, fields_93, lookup_93, 4, 3},
 };

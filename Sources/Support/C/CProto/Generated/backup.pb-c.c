@@ -130,7 +130,7 @@ const ProtobufCMessageDescriptor martletpb__standby_status_response__descriptor 
   (ProtobufCMessageInit) martletpb__standby_status_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__promote_request__field_descriptors[2] =
+static const ProtobufCFieldDescriptor martletpb__promote_request__field_descriptors[3] =
 {
   {
     "force",
@@ -156,15 +156,28 @@ static const ProtobufCFieldDescriptor martletpb__promote_request__field_descript
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "allow_running_primary",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__PromoteRequest, allow_running_primary),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__promote_request__field_indices_by_name[] = {
+  2,   /* field[2] = allow_running_primary */
   0,   /* field[0] = force */
   1,   /* field[1] = keep_revision */
 };
 static const ProtobufCIntRange martletpb__promote_request__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 2 }
+  { 0, 3 }
 };
 const ProtobufCMessageDescriptor martletpb__promote_request__descriptor =
 {
@@ -174,7 +187,7 @@ const ProtobufCMessageDescriptor martletpb__promote_request__descriptor =
   "Martletpb__PromoteRequest",
   "martletpb",
   sizeof(Martletpb__PromoteRequest),
-  2,
+  3,
   martletpb__promote_request__field_descriptors,
   martletpb__promote_request__field_indices_by_name,
   1,  martletpb__promote_request__number_ranges,
@@ -425,7 +438,7 @@ const ProtobufCMessageDescriptor martletpb__backup_verification__descriptor =
   (ProtobufCMessageInit) martletpb__backup_verification__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__backup_report__field_descriptors[16] =
+static const ProtobufCFieldDescriptor martletpb__backup_report__field_descriptors[17] =
 {
   {
     "url",
@@ -608,6 +621,18 @@ static const ProtobufCFieldDescriptor martletpb__backup_report__field_descriptor
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "lost_key_fingerprint",
+    25,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__BackupReport, lost_key_fingerprint),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "renewal_failure",
     40,
     PROTOBUF_C_LABEL_NONE,
@@ -632,8 +657,9 @@ static const unsigned martletpb__backup_report__field_indices_by_name[] = {
   11,   /* field[11] = lacks_key */
   3,   /* field[3] = lag_milliseconds */
   2,   /* field[2] = latest */
+  15,   /* field[15] = lost_key_fingerprint */
   5,   /* field[5] = needs_base */
-  15,   /* field[15] = renewal_failure */
+  16,   /* field[16] = renewal_failure */
   9,   /* field[9] = upload_interval_milliseconds */
   0,   /* field[0] = url */
   10,   /* field[10] = verification */
@@ -642,8 +668,8 @@ static const ProtobufCIntRange martletpb__backup_report__number_ranges[3 + 1] =
 {
   { 1, 0 },
   { 20, 10 },
-  { 40, 15 },
-  { 0, 16 }
+  { 40, 16 },
+  { 0, 17 }
 };
 const ProtobufCMessageDescriptor martletpb__backup_report__descriptor =
 {
@@ -653,7 +679,7 @@ const ProtobufCMessageDescriptor martletpb__backup_report__descriptor =
   "Martletpb__BackupReport",
   "martletpb",
   sizeof(Martletpb__BackupReport),
-  16,
+  17,
   martletpb__backup_report__field_descriptors,
   martletpb__backup_report__field_indices_by_name,
   3,  martletpb__backup_report__number_ranges,

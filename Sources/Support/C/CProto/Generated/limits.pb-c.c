@@ -276,9 +276,29 @@ const ProtobufCMessageDescriptor martletpb__set_limit_response__descriptor =
   (ProtobufCMessageInit) martletpb__set_limit_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-#define martletpb__list_limits_request__field_descriptors NULL
-#define martletpb__list_limits_request__field_indices_by_name NULL
-#define martletpb__list_limits_request__number_ranges NULL
+static const ProtobufCFieldDescriptor martletpb__list_limits_request__field_descriptors[1] =
+{
+  {
+    "keys",
+    1,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_BYTES,
+    offsetof(Martletpb__ListLimitsRequest, n_keys),
+    offsetof(Martletpb__ListLimitsRequest, keys),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__list_limits_request__field_indices_by_name[] = {
+  0,   /* field[0] = keys */
+};
+static const ProtobufCIntRange martletpb__list_limits_request__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 1 }
+};
 const ProtobufCMessageDescriptor martletpb__list_limits_request__descriptor =
 {
   PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
@@ -287,10 +307,10 @@ const ProtobufCMessageDescriptor martletpb__list_limits_request__descriptor =
   "Martletpb__ListLimitsRequest",
   "martletpb",
   sizeof(Martletpb__ListLimitsRequest),
-  0,
+  1,
   martletpb__list_limits_request__field_descriptors,
   martletpb__list_limits_request__field_indices_by_name,
-  0,  martletpb__list_limits_request__number_ranges,
+  1,  martletpb__list_limits_request__number_ranges,
   (ProtobufCMessageInit) martletpb__list_limits_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

@@ -145,7 +145,7 @@ const ProtobufCMessageDescriptor martletpb__cluster_report_request__descriptor =
   (ProtobufCMessageInit) martletpb__cluster_report_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__cluster_report_response__field_descriptors[10] =
+static const ProtobufCFieldDescriptor martletpb__cluster_report_response__field_descriptors[11] =
 {
   {
     "header",
@@ -232,6 +232,18 @@ static const ProtobufCFieldDescriptor martletpb__cluster_report_response__field_
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "awaits_successor",
+    8,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__ClusterReportResponse, awaits_successor),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "settings",
     80,
     PROTOBUF_C_LABEL_REPEATED,
@@ -270,22 +282,23 @@ static const ProtobufCFieldDescriptor martletpb__cluster_report_response__field_
 };
 static const unsigned martletpb__cluster_report_response__field_indices_by_name[] = {
   2,   /* field[2] = alarms */
-  9,   /* field[9] = authorities */
+  10,   /* field[10] = authorities */
+  7,   /* field[7] = awaits_successor */
   3,   /* field[3] = feature_level */
   6,   /* field[6] = has_quorum */
   0,   /* field[0] = header */
   5,   /* field[5] = is_auth_enabled */
-  8,   /* field[8] = is_backup_paused */
+  9,   /* field[9] = is_backup_paused */
   4,   /* field[4] = is_managed */
   1,   /* field[1] = members */
-  7,   /* field[7] = settings */
+  8,   /* field[8] = settings */
 };
 static const ProtobufCIntRange martletpb__cluster_report_response__number_ranges[3 + 1] =
 {
   { 1, 0 },
-  { 80, 7 },
-  { 90, 9 },
-  { 0, 10 }
+  { 80, 8 },
+  { 90, 10 },
+  { 0, 11 }
 };
 const ProtobufCMessageDescriptor martletpb__cluster_report_response__descriptor =
 {
@@ -295,7 +308,7 @@ const ProtobufCMessageDescriptor martletpb__cluster_report_response__descriptor 
   "Martletpb__ClusterReportResponse",
   "martletpb",
   sizeof(Martletpb__ClusterReportResponse),
-  10,
+  11,
   martletpb__cluster_report_response__field_descriptors,
   martletpb__cluster_report_response__field_indices_by_name,
   3,  martletpb__cluster_report_response__number_ranges,

@@ -694,9 +694,10 @@ static const martlet_field fields_115[] = {  // martletpb.BackupReport
   {22, MARTLET_STRING, 0, 0, NULL, "keyProblem", 0},
   {23, MARTLET_BOOL, 0, 0, NULL, "hasWrongTarget", 0},
   {24, MARTLET_BOOL, 0, 0, NULL, "isDisplaced", 0},
+  {25, MARTLET_UINT64, 0, 0, NULL, "lostKeyFingerprint", 0},
   {40, MARTLET_STRING, 0, 0, NULL, "renewalFailure", 0},
 };
-static const uint8_t lookup_115[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 0, 0, 0, 0, 0, 0, 0, 0, 0, 11, 12, 13, 14, 15, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 16};
+static const uint8_t lookup_115[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 0, 0, 0, 0, 0, 0, 0, 0, 0, 11, 12, 13, 14, 15, 16, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 17};
 
 static const martlet_field fields_116[] = {  // martletpb.BackupVerification
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "position", 0},
@@ -765,11 +766,12 @@ static const martlet_field fields_124[] = {  // martletpb.ClusterReportResponse
   {5, MARTLET_BOOL, 0, 0, NULL, "isManaged", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "isAuthEnabled", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "hasQuorum", 0},
+  {8, MARTLET_BOOL, 0, 0, NULL, "awaitsSuccessor", 0},
   {80, MARTLET_MESSAGE, 1, 0, &martlet_messages[191], "settings", 0},
   {81, MARTLET_BOOL, 0, 0, NULL, "isBackupPaused", 0},
   {90, MARTLET_MESSAGE, 0, 0, &martlet_messages[109], "authorities", 0},
 };
-static const uint8_t lookup_124[] = {0, 1, 2, 3, 4, 5, 6, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 8, 9, 0, 0, 0, 0, 0, 0, 0, 0, 10};
+static const uint8_t lookup_124[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9, 10, 0, 0, 0, 0, 0, 0, 0, 0, 11};
 
 static const martlet_field fields_125[] = {  // martletpb.DescribeChangesRequest
   {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[136], "changes", 0},
@@ -895,6 +897,11 @@ static const martlet_field fields_141[] = {  // martletpb.ListCertificatesRespon
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "certificates", 0},
 };
 static const uint8_t lookup_141[] = {0, 1, 2};
+
+static const martlet_field fields_142[] = {  // martletpb.ListLimitsRequest
+  {1, MARTLET_BYTES, 1, 0, NULL, "keys", 0},
+};
+static const uint8_t lookup_142[] = {0, 1};
 
 static const martlet_field fields_143[] = {  // martletpb.ListLimitsResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
@@ -1104,8 +1111,9 @@ static const uint8_t lookup_166[] = {0, 1, 2, 3, 4, 5, 6};
 static const martlet_field fields_167[] = {  // martletpb.PromoteRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "force", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "keepRevision", 0},
+  {3, MARTLET_BOOL, 0, 0, NULL, "allowRunningPrimary", 0},
 };
-static const uint8_t lookup_167[] = {0, 1, 2};
+static const uint8_t lookup_167[] = {0, 1, 2, 3};
 
 static const martlet_field fields_168[] = {  // martletpb.PromoteResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
@@ -1599,7 +1607,7 @@ const martlet_message martlet_messages[220] = {
   {&martletpb__authority_state__descriptor, fields_112, lookup_112, 9, 8},
   {&martletpb__authority_status_request__descriptor, NULL, NULL, 0, 0},
   {&martletpb__authority_status_response__descriptor, fields_114, lookup_114, 3, 2},
-  {&martletpb__backup_report__descriptor, fields_115, lookup_115, 41, 16},
+  {&martletpb__backup_report__descriptor, fields_115, lookup_115, 41, 17},
   {&martletpb__backup_verification__descriptor, fields_116, lookup_116, 5, 4},
   {&martletpb__call_phase__descriptor, fields_117, lookup_117, 3, 2},
   {&martletpb__certificate_notice__descriptor, fields_118, lookup_118, 5, 4},
@@ -1608,7 +1616,7 @@ const martlet_message martlet_messages[220] = {
   {&martletpb__certificate_use__descriptor, fields_121, lookup_121, 5, 4},
   {&martletpb__change_origin__descriptor, fields_122, lookup_122, 4, 3},
   {&martletpb__cluster_report_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__cluster_report_response__descriptor, fields_124, lookup_124, 91, 10},
+  {&martletpb__cluster_report_response__descriptor, fields_124, lookup_124, 91, 11},
   {&martletpb__describe_changes_request__descriptor, fields_125, lookup_125, 2, 1},
   {&martletpb__describe_changes_response__descriptor, fields_126, lookup_126, 3, 2},
   {&martletpb__divergence_report__descriptor, fields_127, lookup_127, 4, 3},
@@ -1626,7 +1634,7 @@ const martlet_message martlet_messages[220] = {
   {&martletpb__link_report__descriptor, fields_139, lookup_139, 4, 3},
   {&martletpb__list_certificates_request__descriptor, NULL, NULL, 0, 0},
   {&martletpb__list_certificates_response__descriptor, fields_141, lookup_141, 3, 2},
-  {&martletpb__list_limits_request__descriptor, NULL, NULL, 0, 0},
+  {&martletpb__list_limits_request__descriptor, fields_142, lookup_142, 2, 1},
   {&martletpb__list_limits_response__descriptor, fields_143, lookup_143, 4, 3},
   {&martletpb__list_settings_request__descriptor, NULL, NULL, 0, 0},
   {&martletpb__list_settings_response__descriptor, fields_145, lookup_145, 6, 5},
@@ -1651,7 +1659,7 @@ const martlet_message martlet_messages[220] = {
   {&martletpb__permission_changes_request__descriptor, NULL, NULL, 0, 0},
   {&martletpb__permission_changes_response__descriptor, NULL, NULL, 0, 0},
   {&martletpb__progress_report__descriptor, fields_166, lookup_166, 7, 6},
-  {&martletpb__promote_request__descriptor, fields_167, lookup_167, 3, 2},
+  {&martletpb__promote_request__descriptor, fields_167, lookup_167, 4, 3},
   {&martletpb__promote_response__descriptor, fields_168, lookup_168, 4, 3},
   {&martletpb__recovery_key__descriptor, fields_169, lookup_169, 4, 3},
   {&martletpb__resolve_mismatch_request__descriptor, fields_170, lookup_170, 2, 1},

@@ -29,6 +29,7 @@ typedef struct Etcdserverpb__MemberHash Etcdserverpb__MemberHash;
 typedef struct Etcdserverpb__LeaseMaintenanceRequest Etcdserverpb__LeaseMaintenanceRequest;
 typedef struct Etcdserverpb__EmptyResponse Etcdserverpb__EmptyResponse;
 typedef struct Etcdserverpb__InternalAuthenticateRequest Etcdserverpb__InternalAuthenticateRequest;
+typedef struct Etcdserverpb__MembershipChangeRequest Etcdserverpb__MembershipChangeRequest;
 
 
 /* --- enums --- */
@@ -187,6 +188,35 @@ struct  Etcdserverpb__InternalAuthenticateRequest
     , {0,NULL}, {0,NULL}, {0,NULL} }
 
 
+typedef enum {
+  ETCDSERVERPB__MEMBERSHIP_CHANGE_REQUEST__REQUEST__NOT_SET = 0,
+  ETCDSERVERPB__MEMBERSHIP_CHANGE_REQUEST__REQUEST_ADD = 2010,
+  ETCDSERVERPB__MEMBERSHIP_CHANGE_REQUEST__REQUEST_REMOVE = 2011,
+  ETCDSERVERPB__MEMBERSHIP_CHANGE_REQUEST__REQUEST_UPDATE = 2012,
+  ETCDSERVERPB__MEMBERSHIP_CHANGE_REQUEST__REQUEST_PROMOTE = 2013,
+  ETCDSERVERPB__MEMBERSHIP_CHANGE_REQUEST__REQUEST_ADD_NAMED = 2014
+    PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(ETCDSERVERPB__MEMBERSHIP_CHANGE_REQUEST__REQUEST__CASE)
+} Etcdserverpb__MembershipChangeRequest__RequestCase;
+
+struct  Etcdserverpb__MembershipChangeRequest
+{
+  ProtobufCMessage base;
+  uint64_t learners_max;
+  uint64_t member_id;
+  Etcdserverpb__MembershipChangeRequest__RequestCase request_case;
+  union {
+    Etcdserverpb__MemberAddRequest *add;
+    Etcdserverpb__MemberRemoveRequest *remove;
+    Etcdserverpb__MemberUpdateRequest *update;
+    Etcdserverpb__MemberPromoteRequest *promote;
+    Membershippb__RaftAttributes *add_named;
+  };
+};
+#define ETCDSERVERPB__MEMBERSHIP_CHANGE_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&etcdserverpb__membership_change_request__descriptor) \
+    , 0, 0, ETCDSERVERPB__MEMBERSHIP_CHANGE_REQUEST__REQUEST__NOT_SET, {0} }
+
+
 /* Etcdserverpb__RequestHeader methods */
 void   etcdserverpb__request_header__init
                      (Etcdserverpb__RequestHeader         *message);
@@ -214,6 +244,9 @@ void   etcdserverpb__empty_response__init
 /* Etcdserverpb__InternalAuthenticateRequest methods */
 void   etcdserverpb__internal_authenticate_request__init
                      (Etcdserverpb__InternalAuthenticateRequest         *message);
+/* Etcdserverpb__MembershipChangeRequest methods */
+void   etcdserverpb__membership_change_request__init
+                     (Etcdserverpb__MembershipChangeRequest         *message);
 /* --- per-message closures --- */
 
 typedef void (*Etcdserverpb__RequestHeader_Closure)
@@ -243,6 +276,9 @@ typedef void (*Etcdserverpb__EmptyResponse_Closure)
 typedef void (*Etcdserverpb__InternalAuthenticateRequest_Closure)
                  (const Etcdserverpb__InternalAuthenticateRequest *message,
                   void *closure_data);
+typedef void (*Etcdserverpb__MembershipChangeRequest_Closure)
+                 (const Etcdserverpb__MembershipChangeRequest *message,
+                  void *closure_data);
 
 /* --- services --- */
 
@@ -258,6 +294,7 @@ extern const ProtobufCMessageDescriptor etcdserverpb__member_hash__descriptor;
 extern const ProtobufCMessageDescriptor etcdserverpb__lease_maintenance_request__descriptor;
 extern const ProtobufCMessageDescriptor etcdserverpb__empty_response__descriptor;
 extern const ProtobufCMessageDescriptor etcdserverpb__internal_authenticate_request__descriptor;
+extern const ProtobufCMessageDescriptor etcdserverpb__membership_change_request__descriptor;
 
 PROTOBUF_C__END_DECLS
 

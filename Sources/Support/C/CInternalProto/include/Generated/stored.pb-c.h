@@ -18,6 +18,7 @@ PROTOBUF_C__BEGIN_DECLS
 #include "Generated/credentials.pb-c.h"
 #include "Generated/limits.pb-c.h"
 #include "Generated/settings.pb-c.h"
+#include "Generated/auth.pb-c.h"
 
 typedef struct Martletpb__BackupDescription Martletpb__BackupDescription;
 typedef struct Martletpb__BackupRecord Martletpb__BackupRecord;
@@ -29,6 +30,12 @@ typedef struct Martletpb__CredentialReceipt Martletpb__CredentialReceipt;
 typedef struct Martletpb__CredentialChange Martletpb__CredentialChange;
 typedef struct Martletpb__LimitTable Martletpb__LimitTable;
 typedef struct Martletpb__SettingTable Martletpb__SettingTable;
+typedef struct Martletpb__MemberTable Martletpb__MemberTable;
+typedef struct Martletpb__StoredMember Martletpb__StoredMember;
+typedef struct Martletpb__AuthTable Martletpb__AuthTable;
+typedef struct Martletpb__StoredUser Martletpb__StoredUser;
+typedef struct Martletpb__V2Copy Martletpb__V2Copy;
+typedef struct Martletpb__V2CopyNode Martletpb__V2CopyNode;
 
 
 /* --- enums --- */
@@ -53,10 +60,12 @@ struct  Martletpb__BackupDescription
   ProtobufCBinaryData release;
   uint64_t cluster_id;
   int64_t store_bytes;
+  size_t n_former_keys;
+  ProtobufCBinaryData *former_keys;
 };
 #define MARTLETPB__BACKUP_DESCRIPTION__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__backup_description__descriptor) \
-    , NULL, NULL, 0, {0,NULL}, 0, 0 }
+    , NULL, NULL, 0, {0,NULL}, 0, 0, 0,NULL }
 
 
 struct  Martletpb__BackupRecord
@@ -194,6 +203,98 @@ struct  Martletpb__SettingTable
     , 0,NULL, 0 }
 
 
+struct  Martletpb__MemberTable
+{
+  ProtobufCMessage base;
+  uint64_t cluster_id;
+  size_t n_members;
+  Martletpb__StoredMember **members;
+  size_t n_removed_ids;
+  uint64_t *removed_ids;
+  ProtobufCBinaryData cluster_version;
+  uint64_t format_version;
+};
+#define MARTLETPB__MEMBER_TABLE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__member_table__descriptor) \
+    , 0, 0,NULL, 0,NULL, {0,NULL}, 0 }
+
+
+struct  Martletpb__StoredMember
+{
+  ProtobufCMessage base;
+  uint64_t id;
+  ProtobufCBinaryData name;
+  size_t n_peer_urls;
+  ProtobufCBinaryData *peer_urls;
+  size_t n_client_urls;
+  ProtobufCBinaryData *client_urls;
+  protobuf_c_boolean is_learner;
+  protobuf_c_boolean is_read_replica;
+  ProtobufCBinaryData reserved_name;
+};
+#define MARTLETPB__STORED_MEMBER__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__stored_member__descriptor) \
+    , 0, {0,NULL}, 0,NULL, 0,NULL, 0, 0, {0,NULL} }
+
+
+struct  Martletpb__AuthTable
+{
+  ProtobufCMessage base;
+  protobuf_c_boolean is_enabled;
+  uint64_t revision;
+  uint64_t disable_revision;
+  size_t n_users;
+  Martletpb__StoredUser **users;
+  size_t n_roles;
+  Authpb__Role **roles;
+};
+#define MARTLETPB__AUTH_TABLE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__auth_table__descriptor) \
+    , 0, 0, 0, 0,NULL, 0,NULL }
+
+
+struct  Martletpb__StoredUser
+{
+  ProtobufCMessage base;
+  Authpb__User *user;
+  uint64_t credential_revision;
+};
+#define MARTLETPB__STORED_USER__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__stored_user__descriptor) \
+    , NULL, 0 }
+
+
+struct  Martletpb__V2Copy
+{
+  ProtobufCMessage base;
+  uint64_t last_term;
+  uint64_t last_index;
+  int64_t index;
+  int64_t revision;
+  protobuf_c_boolean is_settled;
+  size_t n_nodes;
+  Martletpb__V2CopyNode **nodes;
+};
+#define MARTLETPB__V2_COPY__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__v2_copy__descriptor) \
+    , 0, 0, 0, 0, 0, 0,NULL }
+
+
+struct  Martletpb__V2CopyNode
+{
+  ProtobufCMessage base;
+  ProtobufCBinaryData path;
+  ProtobufCBinaryData value;
+  int64_t expiration;
+  int64_t created_index;
+  int64_t modified_index;
+  protobuf_c_boolean is_directory;
+};
+#define MARTLETPB__V2_COPY_NODE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__v2_copy_node__descriptor) \
+    , {0,NULL}, {0,NULL}, 0, 0, 0, 0 }
+
+
 /* Martletpb__BackupDescription methods */
 void   martletpb__backup_description__init
                      (Martletpb__BackupDescription         *message);
@@ -224,6 +325,24 @@ void   martletpb__limit_table__init
 /* Martletpb__SettingTable methods */
 void   martletpb__setting_table__init
                      (Martletpb__SettingTable         *message);
+/* Martletpb__MemberTable methods */
+void   martletpb__member_table__init
+                     (Martletpb__MemberTable         *message);
+/* Martletpb__StoredMember methods */
+void   martletpb__stored_member__init
+                     (Martletpb__StoredMember         *message);
+/* Martletpb__AuthTable methods */
+void   martletpb__auth_table__init
+                     (Martletpb__AuthTable         *message);
+/* Martletpb__StoredUser methods */
+void   martletpb__stored_user__init
+                     (Martletpb__StoredUser         *message);
+/* Martletpb__V2Copy methods */
+void   martletpb__v2_copy__init
+                     (Martletpb__V2Copy         *message);
+/* Martletpb__V2CopyNode methods */
+void   martletpb__v2_copy_node__init
+                     (Martletpb__V2CopyNode         *message);
 /* --- per-message closures --- */
 
 typedef void (*Martletpb__BackupDescription_Closure)
@@ -256,6 +375,24 @@ typedef void (*Martletpb__LimitTable_Closure)
 typedef void (*Martletpb__SettingTable_Closure)
                  (const Martletpb__SettingTable *message,
                   void *closure_data);
+typedef void (*Martletpb__MemberTable_Closure)
+                 (const Martletpb__MemberTable *message,
+                  void *closure_data);
+typedef void (*Martletpb__StoredMember_Closure)
+                 (const Martletpb__StoredMember *message,
+                  void *closure_data);
+typedef void (*Martletpb__AuthTable_Closure)
+                 (const Martletpb__AuthTable *message,
+                  void *closure_data);
+typedef void (*Martletpb__StoredUser_Closure)
+                 (const Martletpb__StoredUser *message,
+                  void *closure_data);
+typedef void (*Martletpb__V2Copy_Closure)
+                 (const Martletpb__V2Copy *message,
+                  void *closure_data);
+typedef void (*Martletpb__V2CopyNode_Closure)
+                 (const Martletpb__V2CopyNode *message,
+                  void *closure_data);
 
 /* --- services --- */
 
@@ -273,6 +410,12 @@ extern const ProtobufCEnumDescriptor    martletpb__credential_receipt__outcome__
 extern const ProtobufCMessageDescriptor martletpb__credential_change__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__limit_table__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__setting_table__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__member_table__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__stored_member__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__auth_table__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__stored_user__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__v2_copy__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__v2_copy_node__descriptor;
 
 PROTOBUF_C__END_DECLS
 

@@ -57,10 +57,11 @@ struct  Martletpb__PromoteRequest
   ProtobufCMessage base;
   protobuf_c_boolean force;
   protobuf_c_boolean keep_revision;
+  protobuf_c_boolean allow_running_primary;
 };
 #define MARTLETPB__PROMOTE_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__promote_request__descriptor) \
-    , 0, 0 }
+    , 0, 0, 0 }
 
 
 struct  Martletpb__PromoteResponse
@@ -122,11 +123,12 @@ struct  Martletpb__BackupReport
   ProtobufCBinaryData key_problem;
   protobuf_c_boolean has_wrong_target;
   protobuf_c_boolean is_displaced;
+  uint64_t lost_key_fingerprint;
   ProtobufCBinaryData renewal_failure;
 };
 #define MARTLETPB__BACKUP_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__backup_report__descriptor) \
-    , {0,NULL}, 0, NULL, 0, {0,NULL}, 0, 0, 0, 0, 0, NULL, 0, {0,NULL}, 0, 0, {0,NULL} }
+    , {0,NULL}, 0, NULL, 0, {0,NULL}, 0, 0, 0, 0, 0, NULL, 0, {0,NULL}, 0, 0, 0, {0,NULL} }
 
 
 struct  Martletpb__VerificationReport

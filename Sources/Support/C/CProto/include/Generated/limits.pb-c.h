@@ -75,10 +75,12 @@ struct  Martletpb__SetLimitResponse
 struct  Martletpb__ListLimitsRequest
 {
   ProtobufCMessage base;
+  size_t n_keys;
+  ProtobufCBinaryData *keys;
 };
 #define MARTLETPB__LIST_LIMITS_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__list_limits_request__descriptor) \
-     }
+    , 0,NULL }
 
 
 struct  Martletpb__ListLimitsResponse

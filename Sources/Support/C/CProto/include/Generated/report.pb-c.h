@@ -68,6 +68,7 @@ struct  Martletpb__ClusterReportResponse
   protobuf_c_boolean is_managed;
   protobuf_c_boolean is_auth_enabled;
   protobuf_c_boolean has_quorum;
+  protobuf_c_boolean awaits_successor;
   size_t n_settings;
   Martletpb__Setting **settings;
   protobuf_c_boolean is_backup_paused;
@@ -75,7 +76,7 @@ struct  Martletpb__ClusterReportResponse
 };
 #define MARTLETPB__CLUSTER_REPORT_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__cluster_report_response__descriptor) \
-    , NULL, 0,NULL, 0,NULL, 0, 0, 0, 0, 0,NULL, 0, NULL }
+    , NULL, 0,NULL, 0,NULL, 0, 0, 0, 0, 0, 0,NULL, 0, NULL }
 
 
 struct  Martletpb__ObservedMember
