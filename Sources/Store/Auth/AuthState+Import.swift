@@ -1,3 +1,4 @@
+import MartletBase
 package import MartletProto
 
 extension AuthState {
@@ -32,19 +33,6 @@ extension AuthState {
   /// above ASCII are percent-encoded.
   package static func importedName(_ name: AuthName) -> AuthName {
     guard String(validating: name, as: UTF8.self) == nil else { return name }
-    // A login calls this on an event loop with a name of any length, so nothing is allocated for each byte.
-    let digits: [UInt8] = Array("0123456789ABCDEF".utf8)
-    var imported: AuthName = []
-    imported.reserveCapacity(3 * name.count)
-    for byte in name {
-      if byte < 0x80 {
-        imported.append(byte)
-      } else {
-        imported.append(UInt8(ascii: "%"))
-        imported.append(digits[Int(byte >> 4)])
-        imported.append(digits[Int(byte & 0xF)])
-      }
-    }
-    return imported
+    return Array(PercentCoding.encode(name) { $0 < 0x80 }.utf8)
   }
 }

@@ -9,13 +9,11 @@ package enum SegmentNames {
   package static let preparing = "prepare.tmp"
   /// Disk space that the member holds for one more segment.
   package static let reserve: String = "segment.reserve"
-  /// Releases without a witness take this for a spare file that is too small, and remove it before they write to the
-  /// log. It therefore cannot fall behind while one of them runs.
+  /// Despite its name, it is not a spare segment.
   package static let witness = "spare-witness.tmp"
 
   static func name(_ sequence: UInt64) -> String {
-    let digits = String(sequence, radix: 16)
-    return String(repeating: "0", count: 16 - digits.count) + digits + ".log"
+    Hex.encode(sequence) + ".log"
   }
 
   /// The sequence in a segment's file name; nil for names of other files.

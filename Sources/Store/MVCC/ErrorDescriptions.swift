@@ -10,6 +10,7 @@ extension StoreError: CustomStringConvertible {
     case .leaseNotFound: "the lease does not exist"
     case .tooManyOperations: "the transaction has too many operations"
     case .duplicateKey: "the transaction writes a key twice"
+    case .invalidCompare: "the result or the target of a compare is invalid"
     case .invalidSortOption: "the sort option is invalid"
     case .compacted: "the revision has been compacted"
     case .futureRevision: "the revision is a future revision"

@@ -16,6 +16,8 @@ package enum StoreError: Error, Equatable, Sendable {
   case duplicateKey
   /// A sort order or target outside its enum.
   case invalidSortOption
+  /// A compare's result or target outside its enum.
+  case invalidCompare
   /// The revision asked for has been compacted.
   case compacted
   /// The revision asked for has not been made yet.

@@ -31,7 +31,7 @@ extension DataDirectory {
   /// Returns the key to write the store and the log with, which is `dataKey` from now on; nil without a keyring.
   ///
   /// Creates the key if the directory has none, or if the old one is lost and the store and the log have been removed.
-  /// When this returns, the key is durable, and releases without encryption refuse the directory. Throws like
+  /// When this returns, the key is durable, and the identity says that the directory is encrypted. Throws like
   /// `readDataKey`, and has then changed no file.
   @discardableResult
   package func prepareDataKey(with keyring: Keyring?) throws(DataDirectoryError) -> SecretKey? {
@@ -138,8 +138,27 @@ extension DataDirectory {
       guard let key = wrapped.unwrapped(by: old.key) else {
         throw .wrongKey(path, keyFile: old.path)
       }
+      try WrappedKey(old.key, by: new.key).write(to: formerKeyFile(in: path, before: new.key))
       try WrappedKey(key, by: new.key).write(to: file)
       return true
     }
+  }
+
+  /// The keys that rotations have replaced on the way to `key`, which a backup may still need. The newest comes first.
+  package static func formerKeys(path: String, before key: SecretKey) -> [SecretKey] {
+    var keys: [SecretKey] = [key]
+    while let last = keys.last,
+      let former = (try? WrappedKey.read(formerKeyFile(in: path, before: last)))?.unwrapped(
+        by: last
+      ),
+      !keys.contains(where: { $0.bytes == former.bytes })
+    {
+      keys.append(former)
+    }
+    return Array(keys.dropFirst())
+  }
+
+  private static func formerKeyFile(in path: String, before key: SecretKey) -> String {
+    "\(path)/member/FORMER-KEY-\(String(key.fingerprint, radix: 16))"
   }
 }

@@ -175,11 +175,10 @@ package final class DataDirectory: Sendable {
   package func writeIdentity(
     memberID: MemberID,
     clusterID: ClusterID,
-    format: Int = 1,
     isStandby: Bool = false
   ) throws(DataDirectoryError) {
     precondition(identity == nil, "the directory has an identity: \(String(describing: identity))")
-    var identity = DirectoryIdentity(memberID: memberID, clusterID: clusterID, format: format)
+    var identity = DirectoryIdentity(memberID: memberID, clusterID: clusterID)
     if isStandby { identity = identity.standby }
     try replaceIdentity(with: keyring == nil ? identity : identity.encrypted)
   }
@@ -212,31 +211,10 @@ package final class DataDirectory: Sendable {
     )
   }
 
-  /// Records that the directory holds data of a newer format, unless it says so already.
-  package func raiseFormat(to format: Int) throws(DataDirectoryError) {
-    precondition(format <= DirectoryIdentity.formatVersion, "unknown format \(format)")
-    guard let old = try currentIdentity() else { throw .identityMissing(path) }
-    guard old.format < format else { return }
-    var new = old
-    new.format = format
-    // Overwriting works on a full disk. The text is not shorter than before and fits into one sector, which the disk
-    // writes completely or not at all.
-    precondition(new.text.utf8.count <= 512, "the identity is longer than a sector")
-    do throws(FileError) {
-      let file = try OpenFile(identityFile, flags: O_WRONLY)
-      try file.write(Array(new.text.utf8))
-      try file.sync()
-    } catch {
-      throw DataDirectoryError(error)
-    }
-    // The next start tries again, and reports a failure.
-    try? StoreLink(dataDirectory: path).create(inFormat: format)
-  }
-
-  /// Opens the directory to earlier releases. Neither the log nor the store may have anything of a higher format.
-  package func lowerFormat(to format: Int) throws(DataDirectoryError) {
+  /// Writes the identity again, with the number of the current format.
+  package func renewIdentity() throws(DataDirectoryError) {
     guard var identity = try currentIdentity() else { throw .identityMissing(path) }
-    identity.format = min(identity.format, format)
+    identity.format = DirectoryIdentity.formatVersion
     try replaceIdentity(with: identity)
   }
 

@@ -6,27 +6,22 @@ import MartletFiles
 package struct DirectoryIdentity: Hashable, Sendable {
   package let memberID: MemberID
   package let clusterID: ClusterID
-  /// The highest feature level that the log or the store may contain.
-  package internal(set) var format: Int
+  /// The number in the file, which is `formatVersion` once the directory has been converted.
+  package internal(set) var format: Int = Self.formatVersion
   /// Whether the member has a data key.
   package private(set) var isEncrypted = false
   /// Whether the data is a copy of another cluster's, which the member follows through a backup.
   package private(set) var isStandby = false
 
-  /// The newest format that this release reads.
+  /// The format that this release writes, and the newest that it reads.
   package static let formatVersion = 8
 
-  /// The first format that can be encrypted.
-  private static let encryptedFormat = 3
   private static let encryptedLine = "encrypted"
-  /// The first format that can be a standby's.
-  private static let standbyFormat = 5
   private static let standbyLine = "standby"
   static let title = "martlet data directory"
   static let sizeBytesMax = 4096
 
-  package init(memberID: MemberID, clusterID: ClusterID, format: Int = 1) {
-    self.format = format
+  package init(memberID: MemberID, clusterID: ClusterID) {
     self.memberID = memberID
     self.clusterID = clusterID
   }
@@ -34,7 +29,6 @@ package struct DirectoryIdentity: Hashable, Sendable {
   /// The identity of the same directory with a data key.
   var encrypted: DirectoryIdentity {
     var identity = self
-    identity.format = max(format, Self.encryptedFormat)
     identity.isEncrypted = true
     return identity
   }
@@ -42,14 +36,13 @@ package struct DirectoryIdentity: Hashable, Sendable {
   /// This identity, marked as a standby's.
   package var standby: DirectoryIdentity {
     var identity = self
-    identity.format = max(format, Self.standbyFormat)
     identity.isStandby = true
     return identity
   }
 
   /// The identity of the same directory after its promotion.
   func promoted(to clusterID: ClusterID) -> DirectoryIdentity {
-    let identity = DirectoryIdentity(memberID: memberID, clusterID: clusterID, format: format)
+    let identity = DirectoryIdentity(memberID: memberID, clusterID: clusterID)
     return isEncrypted ? identity.encrypted : identity
   }
 
@@ -63,10 +56,7 @@ package struct DirectoryIdentity: Hashable, Sendable {
   }
 
   private static func check(_ body: String) -> String {
-    Digest.of(Array(body.utf8), .sha256).prefix(8).map { byte in
-      let digits = String(byte, radix: 16)
-      return byte < 16 ? "0\(digits)" : digits
-    }.joined()
+    Hex.encode(Digest.of(Array(body.utf8), .sha256).prefix(8))
   }
 
   /// Reads a file's content.
@@ -88,7 +78,8 @@ package struct DirectoryIdentity: Hashable, Sendable {
       lines[3].hasPrefix("cluster "), let memberID = UInt64(lines[2].dropFirst(7), radix: 16),
       let clusterID = UInt64(lines[3].dropFirst(8), radix: 16), memberID != 0
     else { throw damaged }
-    self.init(memberID: MemberID(memberID), clusterID: ClusterID(clusterID), format: version)
+    self.init(memberID: MemberID(memberID), clusterID: ClusterID(clusterID))
+    format = version
     isEncrypted = lines[4] == Self.encryptedLine
     isStandby = lines[4...5].contains { $0 == Self.standbyLine }
     guard self.text == text else { throw damaged }

@@ -37,8 +37,8 @@ package struct KeyFile: Sendable {
       let found = bytes.isEmpty ? "the file is empty" : "the content is not a key"
       throw .keyFile(
         path,
-        reason: "\(found); expected one key of 256 bits, as 64 hexadecimal digits, in base64 or "
-          + "as 32 random bytes. `martletutl key generate` creates one"
+        reason: "\(found); expected one key of 256 bits, as 64 hexadecimal digits or base64 in "
+          + "UTF-8, or as 32 random bytes. `martletutl key generate` creates one"
       )
     }
     self.key = key
@@ -46,12 +46,12 @@ package struct KeyFile: Sendable {
 
   /// Writes a new random key to a file that only its owner can read. Throws `keyFile`, also if the file exists.
   package static func generate(at path: String) throws(DataDirectoryError) {
-    let digits = SecretKey.random().bytes.map { String(0x100 + Int($0), radix: 16).dropFirst() }
+    let digits = Hex.encode(SecretKey.random().bytes)
     var isCreated = false
     do throws(FileError) {
       let file = try OpenFile(creating: path)
       isCreated = true
-      try file.write(Array("\(digits.joined())\n".utf8))
+      try file.write(Array("\(digits)\n".utf8))
       try file.sync()
       try Files.syncDirectory(Files.parent(of: path), .ifPossible)
     } catch {
@@ -63,7 +63,7 @@ package struct KeyFile: Sendable {
 
   private static func key(in bytes: [UInt8]) -> SecretKey? {
     guard bytes.count <= sizeBytesMax else { return nil }
-    let text = try? TextDecoder.text(bytes)
+    let text = try? EditedFile.text(of: bytes)
     if let text, let key = key(inText: text) { return key }
     // A password of 32 characters is not a random key. Random bytes pass for text less than once in 10^11 times.
     let isPassword =
@@ -88,12 +88,7 @@ package struct KeyFile: Sendable {
       word = word.dropFirst().dropLast()
     }
     let digits = word.dropFirst(word.hasPrefix("0x") ? 2 : 0).filter { $0 != ":" }
-    let values = digits.compactMap(\.hexDigitValue)
-    guard values.count == digits.count, values.count == 2 * SecretKey.byteCount else {
-      return Base64.decode(word.utf8).flatMap { SecretKey($0) }
-    }
-    return SecretKey(
-      (0..<SecretKey.byteCount).map { UInt8(values[2 * $0] << 4 | values[2 * $0 + 1]) }
-    )
+    return Hex.decode(digits).flatMap { SecretKey($0) }
+      ?? Base64.decode(word.utf8).flatMap { SecretKey($0) }
   }
 }

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletCrypto
 package import MartletFiles
 
@@ -50,19 +51,6 @@ package struct RecordFile: Sendable {
       body += "\(name) \(value)".utf8.map { $0 == UInt8(ascii: "\n") ? UInt8(ascii: " ") : $0 }
       body.append(UInt8(ascii: "\n"))
     }
-    return body + "check \(value(of: Array(Digest.of(body, .sha256).prefix(8))))\n".utf8
-  }
-
-  /// Bytes as a value, in hexadecimal.
-  package static func value(of bytes: [UInt8]) -> String {
-    bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
-  }
-
-  /// Reads what `value(of:)` wrote.
-  package static func bytes(of value: String?) -> [UInt8]? {
-    guard let digits = value?.compactMap(\.hexDigitValue), digits.count.isMultiple(of: 2) else {
-      return nil
-    }
-    return stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] << 4 | digits[$0 + 1]) }
+    return body + "check \(Hex.encode(Digest.of(body, .sha256).prefix(8)))\n".utf8
   }
 }

@@ -23,6 +23,7 @@ package enum StateFile: String, CaseIterable, Sendable {
   case bootstrapping = "member/BOOTSTRAPPING"
   case managed = "member/MANAGED"
   case forcedNewCluster = "member/db/forced-new-cluster"
+  case raiseRevision = "member/db/raise-revision"
   case quotaExceeded = "member/db/quota-exceeded"
   case verifyAtStart = "member/db/verify-at-start"
   case firstStart = "first-start"

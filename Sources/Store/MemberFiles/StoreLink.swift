@@ -8,8 +8,6 @@ import Synchronization
 /// on the file, because it is not in etcd's format. An empty file `member/LINKED-<inode>` marks the file that was linked, which
 /// tells a former store from a file that an operator has put there.
 package struct StoreLink: Sendable {
-  /// Releases before this directory format take the link for a database of etcd, and refuse the directory.
-  package static let firstFormat = 7
   /// LMDB's magic number, and its offset in the store's file.
   package static let storeMark: (value: UInt32, offset: Int) = (0xBEEF_C0DE, 16)
 
@@ -35,7 +33,7 @@ package struct StoreLink: Sendable {
   /// Whether the path has the link, or a copy of a store.
   package var exists: Bool { isSymbolic || ![.missing, .overwritten, .foreign].contains(state) }
 
-  /// Where release 0.4.0 puts such a copy.
+  /// Where such a copy may have been set aside. It is never read.
   package var copyPath: String { path + ".copy" }
 
   /// Whether `member/snap` exists only for the link.
@@ -45,8 +43,8 @@ package struct StoreLink: Sendable {
       && (try? Files.list(folder))?.allSatisfy { own.contains("\(folder)/\($0)") } == true
   }
 
-  /// Links the current store, unless the path has another's file. Where no hard link is possible, it leaves a symbolic one and
-  /// throws.
+  /// Links the current store, unless the path has another's file. Where no hard link is possible, it leaves a symbolic one or
+  /// else a placeholder, and throws.
   package func create() throws(FileError) {
     try Self.changing.withLock { _ throws(FileError) in
       switch state {
@@ -60,15 +58,7 @@ package struct StoreLink: Sendable {
 
   /// Call it after the store's file may have been replaced or moved, because the link keeps the former file and its space.
   package func refresh() throws(FileError) {
-    // Another thread may be creating the first link, to the former file.
     if Self.changing.withLock({ _ in exists && !isSymbolic }) { try create() }
-  }
-
-  /// Like `create`, but keeps a directory of this format as the releases that may still open it expect: 0.4.0 would take a
-  /// hard link for a copy, and keep it.
-  package func create(inFormat format: Int) throws(FileError) {
-    let isWanted = format > Self.firstFormat || (format == Self.firstFormat && !isSymbolic)
-    try isWanted ? create() : refresh()
   }
 
   /// The file that `settle` makes the store. Throws if the member cannot use what an operator has put at the path.
@@ -96,6 +86,12 @@ package struct StoreLink: Sendable {
 
   // MARK: Changes
 
+  /// A file system without links has an empty folder at the path. Without it, etcd would rebuild a database from its old log. Unlike a
+  /// file, it cannot be copied as a backup by mistake.
+  package func removePlaceholder() {
+    rmdir(path)
+  }
+
   private func replace() throws(FileError) {
     try Files.createDirectories(folder)
     defer {
@@ -113,7 +109,11 @@ package struct StoreLink: Sendable {
       discardTemporary()
       // The target is elsewhere if `member/snap` is itself a link.
       let canLink = Files.exists(Files.parent(of: "\(folder)/\(Self.target)"))
-      if !isSymbolic, canLink, symlink(Self.target, temporary) == 0 { try publish() }
+      if !isSymbolic, canLink, symlink(Self.target, temporary) == 0 {
+        try publish()
+      } else if !Files.isTaken(path), !error.isMissing {
+        try Files.createDirectories(path)
+      }
       // During a repair there may be no store yet.
       guard error.isMissing else { throw error }
     }
@@ -126,6 +126,7 @@ package struct StoreLink: Sendable {
   }
 
   private func publish() throws(FileError) {
+    removePlaceholder()
     try Files.move(temporary, to: path)
     try Files.syncDirectory(folder)
     try markOnly(isSymbolic ? nil : path)
@@ -152,7 +153,7 @@ package struct StoreLink: Sendable {
   // MARK: Observations
 
   private var state: StoreLinkState {
-    let link = Self.examine(path)
+    let link = isPlaceholder ? nil : Self.examine(path)
     let store = Self.examine(store)
     return StoreLinkState(
       link: link,
@@ -164,8 +165,11 @@ package struct StoreLink: Sendable {
     )
   }
 
+  private var isPlaceholder: Bool { (try? Files.list(path))?.isEmpty == true }
+
+  /// A placeholder counts as a symbolic link.
   private var isSymbolic: Bool {
-    Files.followingLinks(path) == Files.followingLinks("\(folder)/\(Self.target)")
+    isPlaceholder || Files.followingLinks(path) == Files.followingLinks("\(folder)/\(Self.target)")
   }
 
   private func marker(of file: StoreLinkState.File) -> String {

@@ -13,6 +13,8 @@ package enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
   case corrupt(path: String, reason: String)
   /// The file is not a store of Martlet.
   case notAStore(path: String, reason: String)
+  /// The file must be converted before it is opened.
+  case formatOlder(path: String, found: UInt32)
   /// A newer version of Martlet wrote the file.
   case formatNewer(path: String, found: UInt32, supported: UInt32)
   /// The process has loaded a version of LMDB that may not read or write the files of other processes.
@@ -39,7 +41,8 @@ package enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
     // Codes of LMDB are negative. The only one that may be transient is `MDB_PANIC`: a header could
     // not be written, after which the file is reopened.
     case .io(_, let code, _): (code > 0 && code != EINVAL && code != EBADF) || code == MDB_PANIC
-    case .corrupt, .notAStore, .formatNewer, .libraryUnsupported, .keyRequired, .inUse, .cancelled:
+    case .corrupt, .notAStore, .formatOlder, .formatNewer, .libraryUnsupported, .keyRequired,
+      .inUse, .cancelled:
       false
     }
   }
@@ -48,7 +51,8 @@ package enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
   package var isDamage: Bool {
     switch self {
     case .corrupt, .notAStore: true
-    case .diskFull, .io, .formatNewer, .libraryUnsupported, .keyRequired, .inUse, .readersExhausted,
+    case .diskFull, .io, .formatOlder, .formatNewer, .libraryUnsupported, .keyRequired, .inUse,
+      .readersExhausted,
       .cancelled:
       false
     }
@@ -64,6 +68,8 @@ package enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
       "storage: \(path) is damaged: \(reason)"
     case .notAStore(let path, let reason):
       "storage: \(path) is not a Martlet store: \(reason)"
+    case .formatOlder(let path, let found):
+      "storage: \(path) has format \(found), and must be converted first"
     case .formatNewer(let path, let found, let supported):
       "storage: \(path) has format \(found), but this release supports only up to \(supported)"
     case .libraryUnsupported(let version):

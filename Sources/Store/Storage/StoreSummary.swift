@@ -1,6 +1,6 @@
 import MartletBase
 
-/// The summary of all records that a file of format 2 or later stores, so that a missing or outdated one is
+/// The summary of all records that a file stores, so that a missing or outdated one is
 /// noticed.
 struct StoreSummary: Equatable, Sendable {
   /// How many bytes of a revision's value enter the digest: enough for its lengths.
@@ -10,16 +10,16 @@ struct StoreSummary: Equatable, Sendable {
 
   /// Counts the commits.
   var sequence: UInt64 = 0
-  /// The sums of the terms (`DigestFunction`) over the named keys other than the summary's own and the index's, and over the revisions and their pieces.
+  /// The sums of the terms (`DigestTerm`) over the named keys other than the summary's own and the index's, and over the revisions and their pieces.
   var namedDigest: UInt64 = 0
   var revisionDigest: UInt64 = 0
-  /// The space that the revisions would take in format 1, and the space that they take (`RecordSpace`).
+  /// The space that the revisions would take without compression and checksums, and the space that they take (`RecordSpace`).
   var plainSpace = 0
   var storedSpace = 0
   /// The highest revision that was ever written, and the highest that was ever deleted; `.first` for none.
   var lastWritten = ChangeRevision.first
   var highestDeleted = ChangeRevision.first
-  /// Present in format 3, and in a large file of format 4.
+  /// Only a large file has one.
   var index: IndexSummary?
   /// The number of revisions in all deletion lists. The digest and the space of the revisions exclude them.
   var hiddenCount = 0
@@ -110,12 +110,11 @@ struct RecordShare {
 
   mutating func add(
     _ record: UnsafeRawBufferPointer,
-    of change: StoredChange,
-    _ function: DigestFunction
+    of change: StoredChange
   ) {
     plainSpace += RecordSpace.bytes(ofPair: change.header.contentBytes)
     try? RevisionKey(change.revision).forEachPiece(of: record) { key, piece in
-      digest &+= function.term(key: key, piece: piece)
+      digest &+= DigestTerm.of(key: key, piece: piece)
       storedSpace += RecordSpace.bytes(ofValue: piece.count)
     }
   }

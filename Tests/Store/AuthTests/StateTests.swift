@@ -1,4 +1,5 @@
 import MartletAuth
+import MartletBase
 import Testing
 
 /// How log entries change users and roles, with the results and errors of etcd 3.4.
@@ -196,6 +197,25 @@ struct StateTests {
     #expect(state.user(bytes("u"))?.passwordHash == [])
     try state.changePassword(bytes("u"), passwordHash: bytes("y"))
     #expect(state.user(bytes("u"))?.passwordHash == [])
+  }
+
+  @Test("a state with every field has the bytes that released versions store")
+  func storedBytes() throws {
+    var state = try AuthState.enabled()
+    state.disable()
+    try state.enable()
+    try state.add(role: "r", [Permission(.read, "a", "b"), Permission(.write, "c")])
+    try state.add(role: "empty")
+    try state.add(user: "u", roles: ["empty", "r"])
+    try state.addUser(bytes("v"), passwordHash: [], hasNoPassword: true)
+    let stored = """
+      0801100c180422160a120a04726f6f741204686173681a04726f6f741002221c0a180a017512096861736820\
+      6f6620751a05656d7074791a01721009220b0a070a017622020801100c2a070a05656d7074792a120a017212\
+      061201611a016212050801120163
+      """
+    #expect(Hex.encode(state.encoded()) == stored)
+    #expect(try AuthState(decoding: try #require(Hex.decode(stored))) == state)
+    #expect(Hex.encode(AuthState().encoded()) == "1001")
   }
 
   @Test("the durable form gives the same state, and damage is noticed")

@@ -60,7 +60,6 @@ final class ColdStore {
     directory = String(cString: try #require(mkdtemp(&template)))
     path = directory + "/store"
     var options = LMDBStorage.Options()
-    options.encoding = StoreEncoding(isChecked: true, key: nil)
     options.encoding.compresses = false
     options.pageCache = cache.calls
     base = try LMDBStorage(path: path, options: options)

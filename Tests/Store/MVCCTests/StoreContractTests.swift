@@ -300,7 +300,6 @@ import Testing
       (.init(result: .equal, target: .lease, targetUnion: .lease(0)), true),
       (.init(result: .equal, target: .value, targetUnion: .value([])), false),
       (.init(result: .notEqual, target: .value, targetUnion: .value([1])), false),
-      (.init(result: .init(rawValue: 9), target: .version, targetUnion: .version(5)), true),
     ]
     for (row, holds) in rows {
       for end in ["", "z"] {

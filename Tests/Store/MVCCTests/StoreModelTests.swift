@@ -86,12 +86,8 @@ struct RequestGenerator {
   mutating func compare() -> Pb.Compare {
     let key = key()
     var compare = Pb.Compare(key: key, rangeEnd: random.oneIn(3) ? end(key) : [])
-    compare.result = Pb.Compare.CompareResult(
-      rawValue: Int32(random.below(random.oneIn(9) ? 6 : 4))
-    )
-    compare.target = Pb.Compare.CompareTarget(
-      rawValue: Int32(random.below(random.oneIn(9) ? 7 : 5))
-    )
+    compare.result = Pb.Compare.CompareResult(rawValue: Int32(random.below(4)))
+    compare.target = Pb.Compare.CompareTarget(rawValue: Int32(random.below(5)))
     switch random.oneIn(6) ? random.below(6) : Int(compare.target.rawValue) {
     case 0: compare.targetUnion = .version(Int64(random.below(4)))
     case 1: compare.targetUnion = .createRevision(Int64(random.below(Int(current) + 1)))

@@ -25,7 +25,7 @@ final class StoredIndexTests {
 
   private func open(usingIndex: Bool) throws -> LMDBStorage {
     var options = LMDBStorage.Options()
-    options.encoding = StoreEncoding(isChecked: true, compresses: false)
+    options.encoding = StoreEncoding(compresses: false)
     options.indexBlockBytes = 3000
     options.checksPagesDuringScan = true
     options.mayStartFromIndex = usingIndex

@@ -38,12 +38,12 @@ import Testing
     )
   }
 
-  @Test(arguments: [false, true]) func aKeyRaisesTheFormat(existed: Bool) throws {
+  @Test(arguments: [false, true]) func aKeyMarksTheIdentity(existed: Bool) throws {
     if existed { #expect(try start(nil) == nil) }
     let key = try #require(try start(keyring("a")))
     #expect(try start(keyring("a")) == key)
     let identity = try #require(try DataDirectory(path: path).identity)
-    #expect(identity.format == 3 && identity.isEncrypted && identity.memberID == MemberID(1))
+    #expect(identity.format == 8 && identity.isEncrypted && identity.memberID == MemberID(1))
     #expect(try folder.read(file)?.firstRange(of: key) == nil)
   }
 

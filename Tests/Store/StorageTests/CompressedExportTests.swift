@@ -3,12 +3,12 @@ import MartletStorage
 import MartletThreads
 import Testing
 
-/// A stream of format 2 carries compressed changes, which the receiver stores as they are.
+/// The stream between members carries compressed changes, which the receiver stores as they are.
 @Suite struct CompressedExportTests {
   private let directory = TemporaryDirectory()
 
   /// A store with a dictionary, and with changes that use it, that use none, and that are not compressed.
-  private func makeSource(_ format: Format = .checked, count: Int64 = 900) throws -> LMDBStorage {
+  private func makeSource(_ format: Format = .plain, count: Int64 = 900) throws -> LMDBStorage {
     let base = try LMDBStorage(path: directory.file("source"), options: format.options)
     let store = TieredStorage(over: base)
     for main in 2..<2 + count {
@@ -64,12 +64,13 @@ import Testing
     return nil
   }
 
-  @Test(arguments: [Format.plain, .checked, .encrypted], [Format.plain, .checked, .encrypted])
-  func everyFormatReceivesFromEveryFormat(from sender: Format, to receiver: Format) throws {
+  @Test(arguments: Format.allCases, Format.allCases)
+  func plainAndEncryptedStoresReceiveFromEachOther(from sender: Format, to receiver: Format) throws
+  {
     let source = try makeSource(sender)
     let stream = try stream(of: source)
     let contentBytes = try source.contents().values.reduce(0) { $0 + $1.bytes.count }
-    #expect((stream.count < contentBytes / 4 * 3) == (sender != .plain))
+    #expect(stream.count < contentBytes / 4 * 3)
     let path = directory.file("target")
     let target = try LMDBStorage(path: path, options: receiver.options)
     try receive(stream, part: 777, into: target)
@@ -83,7 +84,7 @@ import Testing
     // The first dictionary depends on which values were written first, so a receiver that compressed again would train another.
     let source = try makeSource(count: 1500)
     try source.commit(RevisionBatch(deletions: source.contents().keys.sorted().prefix(800)))
-    let target = try LMDBStorage(path: directory.file("target"), options: Format.checked.options)
+    let target = try LMDBStorage(path: directory.file("target"), options: Format.plain.options)
     try receive(stream(of: source), part: 100_000, into: target)
     try target.commit(RevisionBatch(metadata: [("applied", [1])]))
     #expect(try stream(of: target) == stream(of: source))
@@ -91,7 +92,7 @@ import Testing
 
   @Test func aReceiverWithoutCompressionStoresPlainValues() throws {
     let source = try makeSource()
-    var options = Format.checked.options
+    var options = Format.plain.options
     options.encoding.compresses = false
     let target = try LMDBStorage(path: directory.file("target"), options: options)
     try receive(stream(of: source), part: 100_000, into: target)
@@ -134,7 +135,7 @@ import Testing
       return try self.error(in: changed)
     }
     #expect(try error { _ in } == nil)
-    #expect(try error { $0[6] = 1 } == .strangeKey, "a dictionary in format 1")
+    #expect(try error { $0[6] = 1 } == .strangeKey, "a dictionary in a plain stream")
     #expect(try error { $0[17] = 2 } == .strangeDictionary)
     #expect(try error { $0.insert(contentsOf: stream[dictionary], at: 10) } == .strangeDictionary)
     #expect(try error { $0.insert(contentsOf: stream[..<10], at: 10) } == .disordered)

@@ -8,7 +8,7 @@ struct CopierTests {
   /// The store is large enough for helper threads, and its first dictionary is trained on the deleted values.
   @Test(.optimizedBuild) func aDefragmentationKeepsTheValuesButNotTheDictionaries() throws {
     let directory = TemporaryDirectory()
-    let base = try LMDBStorage(path: directory.file("store"), options: Format.checked.options)
+    let base = try LMDBStorage(path: directory.file("store"), options: Format.plain.options)
     let store = TieredStorage(over: base)
     let revisions = (1...3000).map { ChangeRevision(main: $0, sub: 0) }
     let kept = compressibleValue(.first, length: 12_000)

@@ -44,33 +44,26 @@ struct CrashTests {
 
   // Exit tests cannot capture values in earlier versions.
   #if compiler(>=6.3)
-  @Test(arguments: LMDBStorage.Step.allCases, [1, 3])
-  func killedDuringDefragmentation(step: LMDBStorage.Step, format: Int) async throws {
+  @Test(arguments: LMDBStorage.Step.allCases, [false, true])
+  func killedDuringDefragmentation(step: LMDBStorage.Step, isIndexed: Bool) async throws {
     let directory = TemporaryDirectory()
     let path = directory.file("db")
     let name = "\(step)"
     await #expect(processExitsWith: .signal(SIGKILL)) {
-      [path = path as String, name = name as String, format = format as Int] in
+      [path = path as String, name = name as String, isIndexed = isIndexed as Bool] in
       var options = LMDBStorage.Options()
-      if format == 3 {
-        options.encoding.isChecked = true
-        options.indexedBytesMin = 1
-      }
+      if isIndexed { options.indexedBytesMin = 1 }
       options.atStep = { if "\($0)" == name { kill(getpid(), SIGKILL) } }
       let base = try LMDBStorage(path: path, options: options)
       let store = TieredStorage(over: base)
       try CrashTests.flush(store, 2...3000)
-      if format == 3 { while try base.extendIndex() > 0 {} }
       store.delete((2..<2000).filter(CrashTests.isDoomed).map { ChangeRevision(main: $0, sub: 0) })
       try CrashTests.flush(store, 3001...3100)
       while try store.commitDeletions(countMax: 100) == .more {}
-      // This makes it a conversion too.
-      base.requireHashedDigests()
       try store.defragment()
     }
     let base = try LMDBStorage(path: path)
-    #expect(base.format.version == ([.renamed, .swapped].contains(step) ? 4 : format))
-    #expect((base.indexBytes > 0) == (format == 3))
+    #expect((base.indexBytes > 0) == isIndexed)
     #expect(try check(base, mayLack: Self.isDoomed) == 3100)
     #expect(try base.contents().count == 3099 - (2..<2000).filter(Self.isDoomed).count)
     #expect(directory.names == ["db", "db.owner"])
@@ -113,7 +106,6 @@ struct CrashTests {
       options.indexedBytesMin = 1
       options.indexBlockBytes = 4000
       let base = try LMDBStorage(path: path, options: options)
-      if seed % 2 == 0 { base.requireHashedDigests() }
       let store = TieredStorage(over: base)
       runThreads([
         {

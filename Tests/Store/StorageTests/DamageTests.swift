@@ -4,7 +4,7 @@ import MartletStorage
 import MartletTestSupport
 import Testing
 
-/// Damages a file of format 4, or an encrypted one of format 2, at random, while it is closed or open. Every operation must then be right or report damage.
+/// Damages a plain or an encrypted file at random, while it is closed or open. Every operation must then be right or report damage.
 @Suite struct DamageTests {
   private enum Kind: CaseIterable {
     case flip
@@ -27,8 +27,7 @@ import Testing
 
     init(_ format: Format, at path: String) throws {
       var options = format.options
-      options.encoding.hasHashedDigests = format == .checked
-      // In format 4, this makes the file have an index and hidden records.
+      // This makes the file have an index and hidden records.
       options.indexedBytesMin = 1
       let store = TieredStorage(over: try LMDBStorage(path: path, options: options))
       for main in Int64(2)..<400 {
@@ -52,7 +51,7 @@ import Testing
       // A damaged header can lead back to the commit before it, which is valid: the log replays the rest.
       try store.flush(metadata)
       file = readFile(path)
-      #expect(((store.base as? LMDBStorage)?.hiddenCount ?? 0 > 0) == (format == .checked))
+      #expect((store.base as? LMDBStorage)?.hiddenCount ?? 0 > 0)
     }
   }
 
@@ -177,7 +176,7 @@ import Testing
     }
   }
 
-  @Test(.optimizedBuild, arguments: [Format.checked, .encrypted], [false, true])
+  @Test(.optimizedBuild, arguments: Format.allCases, [false, true])
   func damageIsHarmlessOrReported(format: Format, isOpen: Bool) throws {
     let directory = TemporaryDirectory()
     let sample = try Sample(format, at: directory.file("sample"))
@@ -220,7 +219,7 @@ import Testing
   @Test func defragmentationDoesNotHideALostRecord() throws {
     let directory = TemporaryDirectory()
     let path = directory.file("db")
-    let sample = try Sample(.checked, at: path)
+    let sample = try Sample(.plain, at: path)
     let base = try LMDBStorage(path: path)
     // Shortens the directory of each leaf page that ends with an old, unsplit revision by one node.
     let descriptor = open(path, O_WRONLY)

@@ -4,15 +4,14 @@ import MartletStorage
 import MartletTestSupport
 import Testing
 
-/// The deletion lists of format 4.
+/// The deletion lists.
 struct DeletionTests {
   private let directory = TemporaryDirectory()
 
   private var path: String { directory.file("store") }
 
-  private func open(_ format: Format = .checked, blockBytes: Int = 2000) throws -> LMDBStorage {
+  private func open(_ format: Format = .plain, blockBytes: Int = 2000) throws -> LMDBStorage {
     var options = format.options
-    options.encoding.hasHashedDigests = true
     options.encoding.compresses = false
     options.indexedBytesMin = 1
     options.indexBlockBytes = blockBytes
@@ -74,9 +73,9 @@ struct DeletionTests {
     return try revisions.filter { try reader.value(of: $0) != nil }
   }
 
-  @Test(.optimizedBuild, arguments: [Format.checked, .encrypted], [100, 400, 2000])
+  @Test(.optimizedBuild, arguments: Format.allCases, [100, 400, 2000])
   func readersFollowRandomDeletions(format: Format, blockBytes: Int) throws {
-    var random = SeededGenerator(seed: UInt64(blockBytes) + (format == .checked ? 0 : 1))
+    var random = SeededGenerator(seed: UInt64(blockBytes) + (format == .plain ? 0 : 1))
     var base = try open(format, blockBytes: blockBytes)
     var model: [ChangeRevision: Record] = [:]
     var next: Int64 = 1

@@ -50,15 +50,16 @@ struct FileTests {
     #expect(directory.names == ["db", "db.owner"])
   }
 
-  @Test(arguments: [true, false]) func newerFormatIsToldFromDamage(hasChecksum: Bool) throws {
-    try fill(try LMDBStorage(path: path, options: Format.checked.options), 2..<10)
+  @Test(arguments: [3, 5] as [UInt8], [true, false])
+  func anotherFormatIsToldFromDamage(version: UInt8, hasChecksum: Bool) throws {
+    try fill(try LMDBStorage(path: path, options: Format.plain.options), 2..<10)
     // The record with the format's version: 32 bytes of data, no flags, and a key of 1 byte.
-    let old: [UInt8] = [32, 0, 0, 0, 0, 0, 1, 0, UInt8(ascii: "f"), 2, 0, 0, 0]
+    let old: [UInt8] = [32, 0, 0, 0, 0, 0, 1, 0, UInt8(ascii: "f"), 4, 0, 0, 0]
     var content = readFile(path)
     var patched = 0
     for start in 0..<content.count - old.count
     where content[start] == 32 && content[start..<start + old.count].elementsEqual(old) {
-      content[start + 9] = 5
+      content[start + 9] = version
       patched += 1
       guard hasChecksum else { continue }
       let checksum = martlet_crc32c(0, Array(content[start + 9..<start + 37]), 28)
@@ -66,9 +67,10 @@ struct FileTests {
     }
     #expect(patched > 0)
     writeFile(path, content)
-    expectRefusal(path) {
-      hasChecksum ? $0 == .formatNewer(path: path, found: 5, supported: 4) : $0.isDamage
-    }
+    let expected: StorageError =
+      version == 3
+      ? .formatOlder(path: path, found: 3) : .formatNewer(path: path, found: 5, supported: 4)
+    expectRefusal(path) { hasChecksum ? $0 == expected : $0.isDamage }
   }
 
   @Test func otherFilesAreRefused() throws {

@@ -4,7 +4,7 @@ import MartletCrypto
 import MartletStorage
 import Testing
 
-/// Compression, encryption, and the conversion between formats.
+/// Compression and encryption.
 @Suite struct FormatTests {
   private let directory = TemporaryDirectory()
   private var path: String { directory.file("db") }
@@ -33,7 +33,7 @@ import Testing
     readFile(path).firstRange(of: marker) != nil
   }
 
-  @Test(arguments: [Format.checked, .encrypted])
+  @Test(arguments: Format.allCases)
   func dictionariesShrinkSimilarValues(format: Format) throws {
     var base = try LMDBStorage(path: path, options: format.options)
     var records = try fill(base, count: 600) { compressibleValue($0, length: 2000) }
@@ -50,7 +50,7 @@ import Testing
   }
 
   @Test func compressionCanBeTurnedOff() throws {
-    var options = Format.checked.options
+    var options = Format.plain.options
     let compressing = try LMDBStorage(path: path, options: options)
     let records = try fill(compressing, count: 100) { _ in [UInt8](repeating: 7, count: 10_000) }
     #expect(compressing.bytesOccupied < 100_000)
@@ -62,7 +62,7 @@ import Testing
     #expect(try base.contents() == records)
   }
 
-  @Test(arguments: [Format.checked, .encrypted], [true, false])
+  @Test(arguments: Format.allCases, [true, false])
   func onlyCommitsTradeSpaceForSpeed(format: Format, prefersSpeed: Bool) throws {
     var options = format.options
     options.prefersSpeed = prefersSpeed
@@ -83,7 +83,7 @@ import Testing
 
   @Test(arguments: [2050, 3000, 4100, 6000, 8200, 10_000])
   func incompressibleValuesWasteLittle(length: Int) throws {
-    let base = try LMDBStorage(path: path, options: Format.checked.options)
+    let base = try LMDBStorage(path: path, options: Format.plain.options)
     let empty = base.bytesOccupied
     let records = try fill(base, count: 200) { testValue($0, length: length) }
     #expect(base.bytesOccupied - empty < 200 * length * 125 / 100)
@@ -101,21 +101,17 @@ import Testing
     #expect(try base.contents() == records)
   }
 
-  @Test func conversionAddsChecksumsAndThenEncryption() throws {
+  @Test func aDefragmentationAddsEncryption() throws {
     let marker = testValue(ChangeRevision(main: 5, sub: 5), length: 40)
     var base = try LMDBStorage(path: path)
     let records = try fill(base, count: 300) { marker + testValue($0, length: 300) }
     try base.commit(RevisionBatch(metadata: [("users", marker)]))
-    #expect(base.format == (1, false) && !base.needsConversion)
-    base.requireChecksums()
-    #expect(base.needsConversion)
-    try base.defragment()
-    #expect(base.format == (2, false) && !base.needsConversion && contains(marker))
+    #expect(!base.isEncrypted && !base.needsConversion && contains(marker))
     base.close()
     base = try LMDBStorage(path: path, options: Format.encrypted.options)
     #expect(base.needsConversion)
     try base.defragment()
-    #expect(base.format == (2, true) && !base.needsConversion && !contains(marker))
+    #expect(base.isEncrypted && !base.needsConversion && !contains(marker))
     #expect(try base.contents() == records)
     #expect(try base.metadata("users") == marker)
   }
@@ -133,7 +129,7 @@ import Testing
   }
 
   @Test func aSmallCacheStillReadsEverything() throws {
-    var options = Format.checked.options
+    var options = Format.plain.options
     options.cacheBytes = 100_000
     let base = try LMDBStorage(path: path, options: options)
     let records = try fill(base, count: 300) { compressibleValue($0, length: 1000) }
@@ -146,7 +142,7 @@ import Testing
   }
 
   @Test func theCacheKeepsTheNewestLargeValuesThatFit() throws {
-    var options = Format.checked.options
+    var options = Format.plain.options
     options.cacheBytes = 1_000_000
     options.pageCache.readCached = { _, _, _ in EAGAIN }
     let base = try LMDBStorage(path: path, options: options)
@@ -167,7 +163,7 @@ import Testing
   }
 
   @Test func aScrubCanBeCancelled() throws {
-    let base = try LMDBStorage(path: path, options: Format.checked.options)
+    let base = try LMDBStorage(path: path, options: Format.plain.options)
     try fill(base, count: 10) { testValue($0, length: 100) }
     #expect(throws: StorageError.cancelled) { try base.scrub { _ in false } }
     #expect(try base.scrub { _ in true } == base.bytesOnDisk)

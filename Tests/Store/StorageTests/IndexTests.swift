@@ -4,7 +4,7 @@ import MartletStorage
 import MartletTestSupport
 import Testing
 
-/// The stored index of format 3.
+/// The stored index.
 struct IndexTests {
   private struct Entry: Equatable {
     var revision: ChangeRevision
@@ -17,9 +17,13 @@ struct IndexTests {
 
   private var path: String { directory.file("store") }
 
-  private func open(_ format: Format = .checked, blockBytes: Int = 20_000) throws -> LMDBStorage {
+  private func open(
+    _ format: Format = .plain,
+    blockBytes: Int = 20_000,
+    indexedBytesMin: Int = 1
+  ) throws -> LMDBStorage {
     var options = format.options
-    options.indexedBytesMin = 1
+    options.indexedBytesMin = indexedBytesMin
     options.indexBlockBytes = blockBytes
     options.checksPagesDuringScan = true
     options.mayStartFromIndex = true
@@ -110,7 +114,7 @@ struct IndexTests {
     #expect(pwrite(descriptor, bytes, bytes.count, offset) == bytes.count)
   }
 
-  @Test(.optimizedBuild, arguments: [Format.checked, .encrypted], [60, 400, 5000])
+  @Test(.optimizedBuild, arguments: Format.allCases, [60, 400, 5000])
   func theIndexFollowsRandomCommits(format: Format, blockBytes: Int) throws {
     var random = SeededGenerator(seed: UInt64(blockBytes))
     var base = try open(format, blockBytes: blockBytes)
@@ -153,16 +157,18 @@ struct IndexTests {
       )
     }
     _ = try base.scrub { _ in true }
-    #expect(!base.hasDamagedIndex && base.format.version == 3)
+    #expect(!base.hasDamagedIndex)
     if format == .encrypted { #expect(readFile(path).firstRange(of: Array("key of".utf8)) == nil) }
   }
 
   @Test func aPartialIndexIsKeptUpToDateAndContinued() throws {
-    var base = try open()
+    var base = try open(indexedBytesMin: .max)
     var expected = try write(revisions(2..<42), to: base) { 1 << 20 }
-    #expect(base.format.version == 2 && base.needsIndex)
+    base.close()
+    base = try open()
+    #expect(base.indexBytes == 0 && base.needsIndex)
     try base.extendIndex()
-    #expect(base.format.version == 3 && base.needsIndex && !base.startsFromIndex)
+    #expect(base.needsIndex && !base.startsFromIndex)
     let deleted = [expected.removeLast(), expected.removeFirst()].map(\.revision)
     try base.commit(RevisionBatch(deletions: deleted[...]))
     expected += try write(revisions(50..<60), to: base)
@@ -174,7 +180,7 @@ struct IndexTests {
   }
 
   @Test func theIndexOvertakesHeavyWrites() throws {
-    let base = try open()
+    let base = try open(indexedBytesMin: .max)
     defer { base.close() }
     for mains: Range<Int64> in [2..<62, 62..<94] {
       try write(revisions(mains), to: base) { 1 << 20 }
@@ -244,7 +250,11 @@ struct IndexTests {
     switch finder {
     case .start: #expect(throws: StorageError.self) { try entries(of: base) }
     case .scrub: _ = try base.scrub { _ in true }
-    case .commit: try base.commit(RevisionBatch(deletions: [written.removeFirst().revision]))
+    case .commit:
+      // Few deletions would only be listed, and leave the block as it is.
+      let deleted = written.prefix(written.count / 2).map(\.revision)
+      written.removeFirst(deleted.count)
+      try base.commit(RevisionBatch(deletions: deleted[...]))
     }
     written += try write(revisions(5000..<5010), to: base)
     base.close()

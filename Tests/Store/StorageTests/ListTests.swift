@@ -32,7 +32,7 @@ struct ListTests {
     return reader
   }
 
-  @Test(arguments: [Format.checked, .encrypted])
+  @Test(arguments: Format.allCases)
   func eachRecordIsFoundOnce(format: Format) throws {
     let reader = announce(to: try filled(format))
     defer { reader.end() }
@@ -41,7 +41,7 @@ struct ListTests {
   }
 
   @Test func damageIsReported() throws {
-    let store = try filled(.checked)
+    let store = try filled(.plain)
     let damaged = ChangeRevision(main: 6, sub: 0)
     var file = readFile(directory.file("store"))
     file[try #require(file.firstRange(of: record(damaged).bytes)).lowerBound + 100] ^= 1

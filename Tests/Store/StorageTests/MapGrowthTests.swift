@@ -13,6 +13,8 @@ struct MapGrowthTests {
   private func options(mapBytes: Int = 16 << 20) -> LMDBStorage.Options {
     var options = LMDBStorage.Options()
     options.mapBytes = mapBytes
+    // The values are no pairs, so an index would repeat them.
+    options.indexedBytesMin = .max
     return options
   }
 
@@ -136,7 +138,8 @@ struct MapGrowthTests {
     let path = directory.file("db")
     await #expect(processExitsWith: .success) { [path = path as String] in
       limitAddressSpace { $0 + (256 << 20) }
-      let base = try LMDBStorage(path: path)
+      let options = MapGrowthTests().options(mapBytes: LMDBStorage.Options().mapBytes)
+      let base = try LMDBStorage(path: path, options: options)
       // Room for the stack of a thread, for instance, must be left.
       let stack = mmap(nil, 64 << 20, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
       precondition(stack != MAP_FAILED)

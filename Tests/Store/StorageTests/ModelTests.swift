@@ -183,7 +183,7 @@ struct ModelTests {
   @Test(arguments: 1...9 as ClosedRange<UInt64>)
   func lmdb(seed: UInt64) throws {
     let directory = TemporaryDirectory()
-    let options = Format.allCases[Int(seed) % 3].options
+    let options = Format.allCases[Int(seed) % 2].options
     var run = try Run(seed: seed) { try LMDBStorage(path: directory.file("db"), options: options) }
     for _ in 0..<400 { try run.step() }
     try run.crash()

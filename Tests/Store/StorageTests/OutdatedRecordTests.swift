@@ -3,20 +3,10 @@ import MartletBase
 import MartletStorage
 import Testing
 
-/// A lost write leaves records that are intact, but outdated. Format 4 detects them.
+/// A lost write leaves records that are intact, but outdated. The digests detect them.
 @Suite struct OutdatedRecordTests {
   private let directory = TemporaryDirectory()
   private var path: String { directory.file("db") }
-
-  /// Converts a file of format 2, as an upgrade does.
-  private func convertedStore() throws -> LMDBStorage {
-    let base = try LMDBStorage(path: path, options: Format.checked.options)
-    base.requireHashedDigests()
-    #expect(base.needsConversion)
-    try base.defragment()
-    #expect(base.format == (4, false) && !base.needsConversion)
-    return base
-  }
 
   private func withChecksum(_ bytes: [UInt8]) -> [UInt8] {
     bytes + littleEndian(Int64(martlet_crc32c(0, bytes, bytes.count)))[..<4]
@@ -37,7 +27,7 @@ import Testing
     let versions: [[UInt8]] = ["old", "new"].map {
       endsWithItsChecksum ? withChecksum(Array($0.utf8)) : Array($0.utf8)
     }
-    let base = try convertedStore()
+    let base = try LMDBStorage(path: path)
     for version in versions { try base.commit(RevisionBatch(metadata: [("users", version)])) }
     base.close()
     let head: [UInt8] = Array("musers".utf8) + [0, UInt8(versions[0].count)]
@@ -46,22 +36,12 @@ import Testing
 
   /// The digest covers the whole of a short record, including its checksum.
   @Test func shortChange() throws {
-    let base = try convertedStore()
+    let base = try LMDBStorage(path: path)
     let store = TieredStorage(over: base)
     store.append(ChangeRevision(main: 2, sub: 0), Record(tombstone: true, bytes: [7]))
     try store.flush()
     base.close()
     let head: [UInt8] = [0x80, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 0, 1, 1, 2, 0]
     try expectDamage(replacing: head + [7], with: head + [8])
-  }
-
-  @Test func theFormatOutlastsAnIndexAndADefragmentation() throws {
-    let first = try convertedStore()
-    try first.extendIndex()
-    first.close()
-    let base = try LMDBStorage(path: path)
-    #expect(base.format.version == 4)
-    try base.defragment()
-    #expect(base.format.version == 4)
   }
 }

@@ -66,9 +66,8 @@ import Testing
     try target.install(from: copy)
     #expect(try target.contents() == expected)
     // The quota assumes one page size, which every rewritten file gets.
-    #expect(base.needsConversion == (pageBytes != 4096))
     try base.defragment()
-    #expect(!base.needsConversion)
+    #expect(readFile(path)[40..<44] == [0, 16, 0, 0])
     #expect(try base.contents() == expected)
     base.close()
     target.close()

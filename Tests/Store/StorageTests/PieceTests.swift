@@ -22,8 +22,8 @@ struct PieceTests {
 
     init(_ format: Format) throws {
       var options = format.options
-      if format != .plain {
-        options.encoding.hasHashedDigests = true
+      // One of the two also has an index.
+      if format == .encrypted {
         options.indexedBytesMin = 1
         options.indexBlockBytes = 500
       }
@@ -144,7 +144,7 @@ struct PieceTests {
   }
 
   @Test func readersSeeEachRevisionOnceBetweenPieces() throws {
-    let setting = try Setting(.checked)
+    let setting = try Setting(.plain)
     let reader = setting.store.makeReader()
     let starts: [(Int64, Int64)] = [(0, 0), (12, 0), (12, 1), (12, 299), (12, 300), (13, 0)]
     repeat {
@@ -163,7 +163,7 @@ struct PieceTests {
   }
 
   @Test func aSmallRunIsFlushedInOneTransaction() throws {
-    let setting = try Setting(.checked)
+    let setting = try Setting(.plain)
     #expect(try setting.job.commitPiece())
     #expect(try setting.base.contents() == setting.after)
   }

@@ -15,7 +15,7 @@ struct StartTests {
 
   /// Writes values of two overflow pages each, and deletes every other one.
   init() throws {
-    let base = try LMDBStorage(path: path, options: Format.checked.options)
+    let base = try LMDBStorage(path: path, options: Format.plain.options)
     let store = TieredStorage(over: base)
     for revision in revisions {
       store.append(revision, Record(tombstone: false, bytes: testValue(revision, length: 8000)))
@@ -28,7 +28,7 @@ struct StartTests {
   @Test func theStructureCheckRequestsOnlyThePagesThatItReads() throws {
     final class Counter: Sendable { let bytes = Atomic(0) }
     let requested = Counter()
-    var options = Format.checked.options
+    var options = Format.plain.options
     options.pageCache.beginReading = { requested.bytes.add($1.count, ordering: .relaxed) }
     try LMDBStorage(path: path, options: options).close()
     let pages = requested.bytes.load(ordering: .relaxed) / 4096
@@ -36,7 +36,7 @@ struct StartTests {
   }
 
   private var optionsOfAMember: LMDBStorage.Options {
-    var options = Format.checked.options
+    var options = Format.plain.options
     options.checksPagesDuringScan = true
     return options
   }
@@ -44,7 +44,7 @@ struct StartTests {
   /// Replaces the store by one with many leaves. Returns the offset of the leaf with the last revision but 100.
   private func writeLeaves() throws -> Int {
     unlink(path)
-    let base = try LMDBStorage(path: path, options: Format.checked.options)
+    let base = try LMDBStorage(path: path, options: Format.plain.options)
     let store = TieredStorage(over: base)
     for revision in revisions {
       store.append(revision, Record(tombstone: false, bytes: testValue(revision, length: 400)))
@@ -90,12 +90,12 @@ struct StartTests {
   @Test func aShortFileIsCheckedDuringTheScan() throws {
     let offset = try writeLeaves()
     let isShort = try (1...20).contains { (round: UInt8) in
-      let base = try LMDBStorage(path: path, options: Format.checked.options)
+      let base = try LMDBStorage(path: path, options: Format.plain.options)
       try base.commit(RevisionBatch(metadata: [("a", [round])]))
       base.close()
       let whole = readFile(path)
       writeFile(path, Array(whole.dropLast(4096)))
-      if (try? LMDBStorage(path: path, options: Format.checked.options).close()) != nil {
+      if (try? LMDBStorage(path: path, options: Format.plain.options).close()) != nil {
         return true
       }
       writeFile(path, whole)
@@ -116,7 +116,7 @@ struct StartTests {
 
   /// A second pass would find that the first record has been overwritten, as the next scan does.
   @Test func aScanVerifiesTheDigestInTheSamePass() throws {
-    let base = try LMDBStorage(path: path, options: Format.checked.options)
+    let base = try LMDBStorage(path: path, options: Format.plain.options)
     let file = readFile(path)
     let mark = testValue(revisions[0], length: 32)
     let offset = try #require(
@@ -135,7 +135,7 @@ struct StartTests {
 
   @Test(arguments: [0, 57, 199])
   func theDigestIsCompletedAfterAScanThatStops(count: Int) throws {
-    let base = try LMDBStorage(path: path, options: Format.checked.options)
+    let base = try LMDBStorage(path: path, options: Format.plain.options)
     try base.scanAll { revision, _, _ in revision < revisions[2 * count] }
     #expect(base.damage.error == nil)
   }

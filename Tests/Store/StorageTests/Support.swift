@@ -119,16 +119,13 @@ func compressibleValue(_ revision: ChangeRevision, length: Int) -> [UInt8] {
 
 /// The ways in which a file can be written.
 enum Format: CaseIterable {
-  case plain, checked, encrypted
+  case plain, encrypted
 
   static let key = SecretKey.random()
 
   var options: LMDBStorage.Options {
     var options = LMDBStorage.Options()
-    options.encoding = StoreEncoding(
-      isChecked: self == .checked,
-      key: self == .encrypted ? Self.key : nil
-    )
+    options.encoding.key = self == .encrypted ? Self.key : nil
     return options
   }
 }

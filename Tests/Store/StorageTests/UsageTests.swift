@@ -5,9 +5,16 @@ import Testing
 /// The space that the data takes, by which the quota is checked. Data is counted once, wherever it
 /// is at the moment.
 @Suite struct UsageTests {
+  /// Without compression, the sizes of the values are those in the file.
+  private func open(_ path: String) throws -> LMDBStorage {
+    var options = LMDBStorage.Options()
+    options.encoding.compresses = false
+    return try LMDBStorage(path: path, options: options)
+  }
+
   @Test func nothingIsCountedTwiceOnItsWayToTheFile() throws {
     let directory = TemporaryDirectory()
-    let base = try LMDBStorage(path: directory.file("store"))
+    let base = try open(directory.file("store"))
     let store = TieredStorage(over: base)
     let empty = store.bytesInUse
     #expect(empty == base.bytesInUse)
@@ -42,7 +49,7 @@ import Testing
 
   @Test func aCancelledDefragmentationChangesNothing() throws {
     let directory = TemporaryDirectory()
-    let base = try LMDBStorage(path: directory.file("store"))
+    let base = try open(directory.file("store"))
     let store = TieredStorage(over: base)
     let value = Record(tombstone: false, bytes: [UInt8](repeating: 7, count: 10_000))
     for main in 2..<1000 { store.append(ChangeRevision(main: Int64(main), sub: 0), value) }
@@ -73,7 +80,7 @@ import Testing
   @Test func freePagesTakeNoSpace() throws {
     let directory = TemporaryDirectory()
     let path = directory.file("store")
-    let base = try LMDBStorage(path: path)
+    let base = try open(path)
     let values = (0..<2000).map { number in
       Record(
         tombstone: false,

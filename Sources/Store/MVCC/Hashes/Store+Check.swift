@@ -25,7 +25,7 @@ extension Store {
     if request.key.isEmpty { throw .keyNotProvided }
   }
 
-  /// Throws `.tooManyOperations`, what the operations' own checks throw, or `.duplicateKey`.
+  /// Throws `.tooManyOperations`, `.invalidCompare`, what the operations' own checks throw, or `.duplicateKey`.
   ///
   /// Of compares, operations on success and operations on failure there may be `maxOperations` each;
   /// what a level uses is taken from what its nested txns may use.
@@ -56,7 +56,12 @@ extension Store {
   ) throws(StoreError) {
     let used = max(request.compare.count, request.success.count, request.failure.count)
     if used > maxOperations || depth > txnDepthMax { throw .tooManyOperations }
-    for compare in request.compare where compare.key.isEmpty { throw .keyNotProvided }
+    for compare in request.compare {
+      if compare.key.isEmpty { throw .keyNotProvided }
+      // Such a compare would hold, and so guard nothing.
+      guard (0...3).contains(compare.result.rawValue), (0...4).contains(compare.target.rawValue)
+      else { throw .invalidCompare }
+    }
     let rest = maxOperations - used
     try check(request.success, maxOperations: rest, depth: depth, &keys)
     try check(request.failure, maxOperations: rest, depth: depth, &keys)

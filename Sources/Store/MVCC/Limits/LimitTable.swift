@@ -1,3 +1,4 @@
+import MartletBase
 import MartletInternalProto
 package import MartletProto
 
@@ -98,7 +99,7 @@ extension Martletpb.Limit {
       if (0x20..<0x7f).contains(byte), byte != UInt8(ascii: "\\") {
         text.unicodeScalars.append(Unicode.Scalar(byte))
       } else {
-        text += (byte < 0x10 ? "\\x0" : "\\x") + String(byte, radix: 16)
+        text += "\\x" + Hex.encode(byte)
       }
     }
     return text

@@ -14,8 +14,7 @@ struct OriginRecord {
   var bytes: [UInt8]?
 
   var key: String {
-    let digits = String(first, radix: 16)
-    return RevisionOrigin.keyPrefix + String(repeating: "0", count: 16 - digits.count) + digits
+    RevisionOrigin.keyPrefix + Hex.encode(first)
   }
 
   /// Whether enough was dropped to justify a look at every run.

@@ -66,10 +66,10 @@ struct DeletionLists {
   private var current: (from: ChangeRevision, list: DeletionList)?
 
   /// `summary` spares a file without lists the search for them.
-  init(beside origin: LMDBCursor, _ codec: RecordCodec, _ summary: StoreSummary?) {
+  init(beside origin: LMDBCursor, _ codec: RecordCodec, _ summary: StoreSummary) {
     self.origin = origin
     self.codec = codec
-    if summary?.hiddenCount ?? 0 == 0 { current = (.first, DeletionList(bound: .last)) }
+    if summary.hiddenCount == 0 { current = (.first, DeletionList(bound: .last)) }
   }
 
   @inline(__always)

@@ -66,7 +66,7 @@ struct DeletionPlanner {
     let environment = snapshot.environment
     let summary = snapshot.environment.committed.summary
     self.snapshot = snapshot
-    mayHide = environment.codec.format.hidesDeletions && summary.index?.isComplete == true
+    mayHide = summary.index?.isComplete == true
     lists = DeletionLists(beside: snapshot.records.cursor, environment.codec, summary)
   }
 
@@ -156,7 +156,7 @@ struct DeletionPlanner {
         let change = snapshot.records.verify(record, of: entry.revision)
       else { continue }
       plan.retained.revisions.append(entry.revision)
-      plan.retainedShare.add(record, of: change, snapshot.records.digestFunction)
+      plan.retainedShare.add(record, of: change)
     }
   }
 }

@@ -130,7 +130,6 @@ extension RecordWriter {
   private mutating func removePiece(of revision: ChangeRevision) throws(StorageError) {
     let isFirst = cursor.key.count == RevisionKey.byteCount
     if isFirst { noteDeletion(of: revision) }
-    guard codec.format.isChecked else { return try cursor.delete() }
     let (term, digested) = try records.digestTerm()
     var share = RecordShare(
       digest: term,

@@ -10,7 +10,6 @@ final class IndexEditor {
   private let blocks: IndexCursor
   private let encoder: RecordEncoder
   private let blockBytes: Int
-  private let hidesDeletions: Bool
   /// The bound of the block that was taken; nil while there is none.
   private var bound: ChangeRevision?
   /// How many of that block's entries have been copied or removed.
@@ -30,7 +29,6 @@ final class IndexEditor {
     self.encoder = encoder
     blocks = IndexCursor(cursor, environment)
     blockBytes = environment.indexBlockBytes
-    hidesDeletions = environment.codec.format.hidesDeletions
   }
 
   /// Notes that a revision was written, or removed if `value` is nil. Moves the cursor.
@@ -91,7 +89,7 @@ final class IndexEditor {
       return false
     }
     // A deletion list belongs to one block, so that block must not be split.
-    if hidesDeletions, edited.content.count > 0,
+    if edited.content.count > 0,
       edited.content.count + blocks.contentBytes >= blockBytes
     {
       if try NamedKey.deletionList(block.bound).withBytes(cursor.find) {
@@ -130,7 +128,7 @@ final class IndexEditor {
   }
 
   private func put(bound: ChangeRevision) throws(StorageError) {
-    let entryCount = hidesDeletions ? edited.entryCount : nil
+    let entryCount: Int = edited.entryCount
     try NamedKey.indexBlock(bound, entryCount: entryCount).withBytes { key throws(StorageError) in
       let record = encoder.encode(compressing: edited.content.bytes, key: key)
       try cursor.put(key, record)

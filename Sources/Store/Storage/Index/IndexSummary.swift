@@ -25,7 +25,7 @@ struct StoredIndexBlock {
     self.bound = bound
     // The CRC of bytes that end with their own CRC is a constant.
     let digested = UnsafeRawBufferPointer(rebasing: record.dropLast(RecordHeader.checksumBytes))
-    term = DigestFunction.checksum.term(key: key, digested: digested)
+    term = DigestTerm.ofChecksum(key: key, digested: digested)
     space = RecordSpace.bytes(ofValue: record.count)
   }
 }

@@ -24,8 +24,8 @@ extension LMDBStorage {
     return !index.isComplete && !hasDamagedIndex
   }
 
-  /// Adds the next revisions to the index in one transaction, and returns their share of `plainBytes`. The first call changes a
-  /// file of format 2 to format 3. Commits keep the part that exists up to date.
+  /// Adds the next revisions to the index in one transaction, and returns their share of `plainBytes`.
+  /// Commits keep the part that exists up to date.
   @discardableResult
   package func extendIndex() throws(StorageError) -> Int {
     var space = 0
@@ -35,13 +35,13 @@ extension LMDBStorage {
     return space
   }
 
-  /// Completes the index before `batch` makes the file large enough for one, if its format allows that.
+  /// Completes the index before `batch` makes the file large enough for one.
   func addIndexIfDue(
     before batch: RevisionBatch,
     in environment: LMDBEnvironment
   ) throws(StorageError) {
     let summary = environment.committed.summary
-    guard environment.codec.format.allowsIndex, batch.revisions != nil, summary.index == nil,
+    guard batch.revisions != nil, summary.index == nil,
       !environment.hasTriedIndex
     else { return }
     var space = summary.plainSpace
@@ -74,7 +74,7 @@ extension LMDBStorage {
 extension LMDBEnvironment {
   /// See `LMDBStorage.extendIndex`. One thread at a time may call it, and not during a commit.
   func extendIndex(stepBytes: ClosedRange<Int>, path: String) throws(StorageError) -> Int {
-    guard codec.format.isChecked, committed.summary.index?.isComplete != true else { return 0 }
+    guard committed.summary.index?.isComplete != true else { return 0 }
     let total: Int = committed.summary.plainSpace
     let growth: Int = max(0, total - (spaceAtIndexStep ?? total))
     let bytesMax: Int = min(stepBytes.lowerBound + 2 * growth, stepBytes.upperBound)
@@ -85,7 +85,7 @@ extension LMDBEnvironment {
     var space = 0
     var first = committed.summary.index?.end ?? .first
     try write(path: path) { writer throws(StorageError) in
-      let index = try writer.beginIndex()
+      let index = writer.beginIndex()
       let isAtEnd = try snapshot.forEachRevision(from: first) {
         revision,
         value throws(StorageError) in
@@ -107,7 +107,8 @@ extension LMDBSnapshot {
     isCancelled: () -> Bool = { false },
     _ visit: IndexVisitor
   ) throws(StorageError) {
-    guard let summary = try summary(), summary.index?.isDamaged == false else { return }
+    let summary: StoreSummary = try summary()
+    guard summary.index?.isDamaged == false else { return }
     func didRead(_ bytes: Int) throws(StorageError) {
       if isCancelled() { throw .cancelled }
       noteRead(bytes)

@@ -5,7 +5,6 @@ import Synchronization
 extension LMDBEnvironment {
   /// The writer's record of the last commit, so that it does not have to trust the file.
   struct Committed {
-    /// Stays empty in format 1.
     var summary = StoreSummary()
     var dictionaryCount = 0
     /// Nil while it is not certain which header the file has.
@@ -111,10 +110,10 @@ extension LMDBEnvironment {
       let opened = try LMDBCursor(transaction, database, path: path)
       cursor = opened
       if isIndexDamaged.load(ordering: .relaxed) { next.summary.index?.isDamaged = true }
-      var writer = try RecordWriter(RecordCursor(opened, codec), self, next.summary)
+      var writer = RecordWriter(RecordCursor(opened, codec), self, next.summary)
       try body(&writer)
       next.dictionaryCount = try writer.finish(dictionariesStored: next.dictionaryCount)
-      if codec.format.isChecked { next.summary = writer.summary }
+      next.summary = writer.summary
     } catch {
       // Ending a transaction closes its cursor.
       if cursor?.hasFaulted == true { abandon() } else { mdb_txn_abort(transaction) }

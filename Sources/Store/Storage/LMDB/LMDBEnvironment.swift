@@ -24,9 +24,7 @@ final class LMDBEnvironment: @unchecked Sendable {
   let prefersSpeed: Bool
   let pageCache: PageCacheCalls
   let codec: RecordCodec
-  /// Nil in format 1.
-  private(set) lazy var encoder =
-    codec.format.isChecked ? RecordEncoder(codec, compresses: compresses) : nil
+  private(set) lazy var encoder = RecordEncoder(codec, compresses: compresses)
   var committed = Committed()
   /// The `plainSpace` of the file at the last step of `extendIndex`.
   var spaceAtIndexStep: Int?
@@ -41,16 +39,17 @@ final class LMDBEnvironment: @unchecked Sendable {
   private let compresses: Bool
   private let isClosed = Atomic<Bool>(false)
 
-  /// Opens the environment at `path`, or creates it in the format of `options.encoding`; a read-only one must exist. With
+  /// Opens the environment at `path`, or creates it with `options.encoding`; a read-only one must exist. With
   /// `options.syncsCommits`, what a writable one contains is durable on return, and so is each later commit; without it, a
   /// crash may leave the file in any state. Where the address space is limited, the map is smaller than
   /// `options.mapBytes`, but never smaller than `mapBytesMin` or the file. `isChecked` means that the file is not empty, and
-  /// that the caller checks its pages before LMDB reads them.
+  /// that the caller checks its pages before LMDB reads them. With `isRaw`, neither the format nor any record is read.
   init(
     path: String,
     _ options: LMDBStorage.Options,
     mapBytesMin: Int = 0,
-    isChecked: Bool = false
+    isChecked: Bool = false,
+    isRaw: Bool = false
   ) throws(StorageError) {
     let isNew = isChecked ? false : try LMDBHeader.check(path: path)
     let isReadOnly = options.isReadOnly
@@ -67,9 +66,14 @@ final class LMDBEnvironment: @unchecked Sendable {
       moreFlags: (isReadOnly ? MDB_RDONLY | MDB_NOLOCK : 0)
         | (options.syncsCommits ? 0 : MDB_NOSYNC)
     )
-    let stored: FileFormat?
+    let stored: [UInt8]?
+    var format: FileFormat?
     do throws(StorageError) {
       (database, stored) = try Self.openDatabase(opened.handle, path: path, options)
+      if let stored, !isRaw {
+        try FileFormat.checkVersion(in: stored, path: path)
+        format = try FileFormat(decoding: stored, dataKey: options.encoding.key, path: path)
+      }
     } catch {
       mdb_env_close(opened.handle)
       throw error
@@ -80,12 +84,15 @@ final class LMDBEnvironment: @unchecked Sendable {
     prefersSpeed = options.prefersSpeed
     pageCache = options.pageCache
     indexBlockBytes = options.indexBlockBytes
-    let format = stored ?? FileFormat(options.encoding)
-    codec = RecordCodec(path: path, format: format, cacheBytes: options.cacheBytes)
+    codec = RecordCodec(
+      path: path,
+      format: format ?? FileFormat(dataKey: options.encoding.key),
+      cacheBytes: options.cacheBytes
+    )
     if stored == nil {
       try write(path: path) { writer throws(StorageError) in try writer.writeFormat() }
       try StorageError.wrapping(Files.syncDirectory(Files.parent(of: path)))
-    } else {
+    } else if !isRaw {
       try readCommitted(path: path)
     }
     try locateMap(path: path)
@@ -152,12 +159,12 @@ final class LMDBEnvironment: @unchecked Sendable {
   /// By how many bytes a map must at least exceed the file.
   private static let mapSlackBytes = 1 << 20
 
-  /// Opens the main database and reads its format, which is nil in a new file.
+  /// Opens the main database and reads the value of `f`, which is nil in a new file.
   private static func openDatabase(
     _ handle: OpaquePointer,
     path: String,
     _ options: LMDBStorage.Options
-  ) throws(StorageError) -> (MDB_dbi, FileFormat?) {
+  ) throws(StorageError) -> (MDB_dbi, [UInt8]?) {
     var transaction: OpaquePointer? = nil
     var database: MDB_dbi = 0
     func check(_ status: Int32) throws(StorageError) {
@@ -175,10 +182,7 @@ final class LMDBEnvironment: @unchecked Sendable {
     }
     var value = ByteWriter()
     try cursor.appendValue(to: &value)
-    return (
-      database,
-      try FileFormat(decoding: [UInt8](value.bytes), dataKey: options.encoding.key, path: path)
-    )
+    return (database, [UInt8](value.bytes))
   }
 
   /// Reads the summary and the dictionaries of an existing file.
@@ -186,7 +190,7 @@ final class LMDBEnvironment: @unchecked Sendable {
     committed.header = try LMDBHeader.newest(descriptor, path: path)
     let snapshot = try LMDBSnapshot(of: self, path: path)
     defer { snapshot.close() }
-    guard var summary = try snapshot.summary() else { return }
+    var summary: StoreSummary = try snapshot.summary()
     summary.namedSpace = try snapshot.records.checkNamedKeys(summary)
     var dictionaries: [CompressionDictionary] = []
     while let bytes = try snapshot.records.content(of: NamedKey.dictionary(dictionaries.count + 1))

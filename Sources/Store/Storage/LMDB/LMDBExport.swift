@@ -26,7 +26,7 @@ package typealias ExportJudge = (ExportPurpose, _ start: FileGrowth, _ now: File
 /// export but cancels it. It also cancels it when a commit finds no space on the disk, and when the
 /// file has grown too much because of the export.
 package final class LMDBExport: Sendable {
-  /// Upper bound for the length of the stream: the records as format 1 has them.
+  /// Upper bound for the length of the stream: the records without compression.
   package let bytesMax: Int
   private let storage: LMDBStorage
   private let source: Mutex<ExportCursor?>
@@ -108,7 +108,7 @@ package final class LMDBExport: Sendable {
     }
   }
 
-  /// Gives the stream format 2, in which changes stay compressed. Call it before `next`.
+  /// Leaves the changes in the stream compressed. Call it before `next`.
   package func keepCompression() {
     source.withLock { $0?.keepsCompression = true }
   }
@@ -230,7 +230,7 @@ private final class ExportCursor: @unchecked Sendable {
       let snapshot = try LMDBSnapshot(of: environment, path: storage.path)
       opened = snapshot
       // The pages in use stand for the metadata, which is never compressed.
-      let summary = try snapshot.summary() ?? StoreSummary()
+      let summary = try snapshot.summary()
       end = try snapshot.records.unfinishedFlush() ?? .last
       bytesMax = snapshot.bytesOccupied &+ summary.plainSpace
       self.snapshot = snapshot

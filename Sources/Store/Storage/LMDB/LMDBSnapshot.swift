@@ -70,8 +70,7 @@ final class LMDBSnapshot {
     return environment.bytes(of: statistics)
   }
 
-  /// Nil in format 1.
-  func summary() throws(StorageError) -> StoreSummary? {
+  func summary() throws(StorageError) -> StoreSummary {
     try records.summary(sequenceMin: sequenceMin)
   }
 
@@ -109,7 +108,7 @@ final class LMDBSnapshot {
 
   /// Verifies that no record is missing, outdated or back after its deletion.
   func checkAllKeys(isCancelled: () -> Bool = { false }) throws(StorageError) {
-    guard let summary = try summary() else { return }
+    let summary: StoreSummary = try summary()
     func noScan() throws(StorageError) -> Bool? { nil }
     try records.checkAllKeys(summary, sharing: noScan) { bytes throws(StorageError) in
       if isCancelled() { throw .cancelled }
@@ -121,7 +120,7 @@ final class LMDBSnapshot {
   func forEachRevisionCheckingAllKeys(
     _ visit: (ChangeRevision, RevisionValue) throws(StorageError) -> Bool
   ) throws(StorageError) -> Bool {
-    guard let summary = try summary() else { return try forEachRevision(from: .first, visit) }
+    let summary: StoreSummary = try summary()
     var isAtEnd = false
     func scan() throws(StorageError) -> Bool? {
       isAtEnd = try forEachRevision(from: .first, visit)

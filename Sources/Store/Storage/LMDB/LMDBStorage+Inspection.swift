@@ -1,5 +1,7 @@
+import Glibc
 package import MartletCrypto
 import MartletFiles
+import Synchronization
 
 // Reads the store of a stopped member.
 extension LMDBStorage {
@@ -15,8 +17,23 @@ extension LMDBStorage {
     options.encoding.key = key
     let base = try LMDBStorage(path: path, options: options)
     // A tool that reads only some records must not present a damaged file as intact.
-    if isVerified, base.format.version > 1 { _ = try base.scrub { _ in true } }
+    if isVerified { _ = try base.scrub { _ in true } }
     return base
+  }
+
+  /// Writes a copy of a read-only store's file, which need not have a name any more.
+  package func copyFile(to copyPath: String) throws(StorageError) {
+    let environment: LMDBEnvironment = try use().0
+    defer { environment.uses.subtract(1, ordering: .releasing) }
+    let target: OpenFile = try StorageError.wrapping(OpenFile(copyPath, flags: O_WRONLY | O_CREAT))
+    let pieceBytes: Int = 1 << 20
+    for offset in stride(from: 0, to: bytesOnDisk, by: pieceBytes) {
+      let count: Int = min(pieceBytes, bytesOnDisk - offset)
+      guard
+        let piece = try FileUtilities.read(environment.descriptor, count, at: offset, path: path)
+      else { throw .corrupt(path: path, reason: "it was truncated while it was being read") }
+      try StorageError.wrapping(target.write(piece))
+    }
   }
 
   /// Whether the file is missing, or its creation was interrupted.

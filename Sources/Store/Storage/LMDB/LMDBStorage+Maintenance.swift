@@ -6,7 +6,7 @@ import MartletThreads
 import Synchronization
 
 extension LMDBStorage {
-  /// Rewrites the file without its unused space, and in the format of `encoding`, while readers and commits continue.
+  /// Rewrites the file without its unused space, and with `encoding`, while readers and commits continue.
   ///
   /// All records are verified, encoded again and appended to a file beside the old one, in rounds: the first round copies what
   /// exists, and each later one what was committed during the round before. (LMDB's own compacting copy would
@@ -42,9 +42,7 @@ extension LMDBStorage {
     copyOptions.mapBytes = max(copyOptions.mapBytes, Int(2 * Double(bytesInUse) / compressionRatio))
     let copy = try LMDBEnvironment(path: copyPath, copyOptions)
     // An empty file is indexed completely in one step.
-    if published.withLock({ $0.summary.index != nil })
-      || (copy.codec.format.allowsIndex && plainBytes >= options.indexedBytesMin)
-    {
+    if published.withLock({ $0.summary.index != nil }) || plainBytes >= options.indexedBytesMin {
       _ = try copy.extendIndex(stepBytes: 1...1, path: copyPath)
     }
     let activity = activities.begin(needsConversion ? .conversion : .defragmentation)
@@ -165,6 +163,7 @@ extension LMDBStorage {
   /// Uses `environment`, whose file was moved into place, from now on.
   private func adopt(_ environment: LMDBEnvironment, _ writing: inout Writing) {
     if let old = writing.environment { writing.retired.append(old) }
+    environment.codec.name.withLock { [path] in $0 = path }
     writing.environment = environment
     show(.open(environment))
     retireReaders()
@@ -179,8 +178,6 @@ extension LMDBStorage {
     isCancelled: () -> Bool = { false }
   ) throws(StorageError) -> Int {
     let copier = RecordCopier(from: next, of: source, to: copy)
-    // Format 1 has no summary, and no compression.
-    let plainBytesMax = copy.encoder == nil ? Self.catchUpBatchBytesMax : Self.catchUpPlainBytesMax
     while !copier.isFinished {
       if isCancelled() { throw .cancelled }
       let snapshot = try LMDBSnapshot(of: source, path: path)
@@ -188,7 +185,7 @@ extension LMDBStorage {
       try copy.write(path: Self.copyPath(of: path)) { writer throws(StorageError) in
         let end = (
           stored: writer.summary.storedSpace + Self.catchUpBatchBytesMax,
-          plain: copier.copiedBytes + plainBytesMax
+          plain: copier.copiedBytes + Self.catchUpPlainBytesMax
         )
         while !copier.isFinished, writer.summary.storedSpace < end.stored,
           copier.copiedBytes < end.plain
@@ -238,7 +235,7 @@ extension LMDBStorage {
       if let first = try snapshot.records.unfinishedFlush() { try writer.write(.set(first)) }
     }
     // The copy has a digest of its own, which would hide that a record was lost before or while it was made.
-    guard let summary = try snapshot.summary() else { return }
+    let summary: StoreSummary = try snapshot.summary()
     try snapshot.records.checkNamedKeys(summary)
     guard summary.plainSpace == copy.committed.summary.plainSpace else {
       throw .corrupt(path: path, reason: "its revisions are not those that were written")

@@ -50,7 +50,7 @@ package final class LMDBStorage: RevisionStorage {
     package var prefersSpeed = false
     /// The memory for the content of compressed records that were read recently, in bytes.
     package var cacheBytes = MemoryBudget.process.scaled(64 << 20)
-    /// A store needs an index from this size on, which is that of its revisions in format 1. A smaller one is read quickly.
+    /// A store needs an index from this size on, which is that of its revisions without compression. A smaller one is read quickly.
     package var indexedBytesMin = 64 << 20
     /// A block of the index takes no further entry at this size, before compression.
     package var indexBlockBytes = 32 << 10
@@ -147,15 +147,11 @@ package final class LMDBStorage: RevisionStorage {
   let bytesFlushed = Atomic<Int>(0)
   private let inUse = Atomic<Int>(0)
   private let ratio = Atomic<Double>(1)
-  private let pageBytes = Atomic<Int>(RecordSpace.pageBytes)
-  /// The format of the file, and the lowest one that new files may have.
-  private let formats = Mutex(
-    (file: FileFormat(StoreEncoding()), versionMin: FileFormat.plainVersion)
-  )
+  private let hasKey = Atomic<Bool>(false)
 
   /// Opens the store at `path`, or creates it there; its directory must exist.
   ///
-  /// Throws `inUse`, `notAStore`, `formatNewer`, `keyRequired` or `corrupt` when the file cannot be used, and leaves the
+  /// Throws `inUse`, `notAStore`, `formatOlder`, `formatNewer`, `keyRequired` or `corrupt` when the file cannot be used, and leaves the
   /// file as it is. Every page's structure is checked, unless `options` defer that; `scanAll` verifies the records.
   package init(path: String, options: Options = Options()) throws(StorageError) {
     self.path = path
@@ -208,7 +204,7 @@ package final class LMDBStorage: RevisionStorage {
   }
 
   /// The path of the new file that a defragmentation writes.
-  static func copyPath(of path: String) -> String { path + ".defrag" }
+  package static func copyPath(of path: String) -> String { path + ".defrag" }
 
   package var bytesOnDisk: Int { onDisk.load(ordering: .relaxed) }
 
@@ -220,48 +216,22 @@ package final class LMDBStorage: RevisionStorage {
 
   package var compressionRatio: Double { ratio.load(ordering: .relaxed) }
 
-  /// About how much space the revisions would take in format 1, which measures the work of reading all of them.
+  /// About how much space the revisions would take without compression, which measures the work of reading all of them.
   package var plainBytes: Int {
     let space = published.withLock { $0.summary.plainSpace }
     return space > 0 ? space : bytesInUse
   }
 
-  /// The number of the file's format, and whether it is encrypted.
-  package var format: (version: Int, isEncrypted: Bool) {
-    let file = formats.withLock { $0.file }
-    let hasIndex = published.withLock { $0.summary.index != nil }
-    return (Int(hasIndex ? file.versionWithIndex : file.version), file.key != nil)
-  }
+  /// The number of the format that every open file has.
+  package static var formatVersion: Int { Int(FileFormat.version) }
 
-  /// How a file that replaces this one is to be written: never in a lower format.
-  package var encoding: StoreEncoding {
-    var encoding = options.encoding
-    let version = formats.withLock { max($0.file.version, $0.versionMin) }
-    if version >= FileFormat.checkedVersion { encoding.isChecked = true }
-    if version >= FileFormat.hashedVersion { encoding.hasHashedDigests = true }
-    return encoding
-  }
+  package var isEncrypted: Bool { hasKey.load(ordering: .relaxed) }
 
-  /// Makes the next defragmentation write at least format 2.
-  package func requireChecksums() {
-    formats.withLock { $0.versionMin = max($0.versionMin, FileFormat.checkedVersion) }
-  }
+  /// How a file that replaces this one is to be written.
+  package var encoding: StoreEncoding { options.encoding }
 
-  /// Makes the next defragmentation write format 4.
-  package func requireHashedDigests() {
-    formats.withLock { $0.versionMin = FileFormat.hashedVersion }
-  }
-
-  /// Whether a defragmentation would raise the format, add encryption, replace a damaged index, or change the pages to the size that the quota assumes.
-  package var needsConversion: Bool {
-    if pageBytes.load(ordering: .relaxed) != RecordSpace.pageBytes || hasDamagedIndex {
-      return true
-    }
-    let wanted = encoding
-    let file = formats.withLock { $0.file }
-    return (wanted.isChecked && !file.isChecked) || (wanted.key != nil && file.key == nil)
-      || (wanted.hasHashedDigests && file.digestFunction != .hash)
-  }
+  /// Whether a defragmentation would add encryption, or replace a damaged index.
+  package var needsConversion: Bool { hasDamagedIndex || (encoding.key != nil && !isEncrypted) }
 
   /// The memory of the cache of values.
   package var cachedBytes: Int { current.withLock { $0.environment?.codec }?.cache.byteCount ?? 0 }
@@ -270,11 +240,10 @@ package final class LMDBStorage: RevisionStorage {
   func environmentOptions(mapBytes: Int) -> Options {
     var options = options
     options.mapBytes = mapBytes
-    options.encoding = encoding
     return options
   }
 
-  /// Publishes the sizes and the format. No commit may be in progress.
+  /// Publishes the sizes and the encryption. No commit may be in progress.
   func publishSizes(_ environment: LMDBEnvironment) {
     let summary = environment.committed.summary
     published.withLock { $0.summary = summary }
@@ -283,14 +252,12 @@ package final class LMDBStorage: RevisionStorage {
         ? Double(summary.storedSpace) / Double(summary.plainSpace) : 1,
       ordering: .relaxed
     )
-    formats.withLock { $0.file = environment.codec.format }
-    pageBytes.store(environment.pageBytes, ordering: .relaxed)
+    hasKey.store(environment.codec.format.key != nil, ordering: .relaxed)
     let sizes = environment.sizes()
     onDisk.store(sizes.onDisk, ordering: .relaxed)
     allocated.store(sizes.allocated, ordering: .relaxed)
     occupied.store(sizes.occupied, ordering: .relaxed)
-    let estimate: Int = environment.codec.format.isChecked ? summary.defragmentedBytes : .max
-    inUse.store(min(estimate, sizes.occupied), ordering: .relaxed)
+    inUse.store(min(summary.defragmentedBytes, sizes.occupied), ordering: .relaxed)
   }
 
   package func makeReader() -> any RevisionReader {

@@ -6,7 +6,8 @@ import Synchronization
 /// The state that the readers and the writer of one file share to encode and decode its records.
 /// Thread-safe.
 final class RecordCodec: Sendable {
-  let path: String
+  /// For errors. It changes when the file replaces the store's.
+  let name: Mutex<String>
   let format: FileFormat
   let cache: RecordCache
   /// Dictionary number n is at index n - 1. A new one is added before the commit that stores it.
@@ -15,16 +16,18 @@ final class RecordCodec: Sendable {
   let sequence = Atomic<UInt64>(0)
 
   init(path: String, format: FileFormat, cacheBytes: Int) {
-    self.path = path
+    name = Mutex(path)
     self.format = format
     cache = RecordCache(bytesMax: cacheBytes)
   }
+
+  var path: String { name.withLock { $0 } }
 
   /// The size of the checksum or encryption overhead around a record's body, in bytes.
   var sealBytes: Int { format.key == nil ? RecordHeader.checksumBytes : Cipher.overheadBytes }
 }
 
-/// Turns content into records of format 2: compressed where that pays, then encrypted or given a checksum. One thread at a
+/// Turns content into records: compressed where that pays, then encrypted or given a checksum. One thread at a
 /// time may use it.
 final class RecordEncoder {
   /// Compressing less than this saves too little for its cost.
@@ -191,7 +194,7 @@ final class RecordEncoder {
   }
 }
 
-/// Verifies records of format 2 and returns their content. One thread at a time may use it.
+/// Verifies records and returns their content. One thread at a time may use it.
 final class RecordDecoder {
   private let codec: RecordCodec
   private let cipher: Cipher?

@@ -37,8 +37,7 @@ final class RecordCopier {
 
   private let source: RecordCodec
   private let decoder: RecordDecoder
-  /// Nil if the target has format 1.
-  private let encoder: RecordEncoder?
+  private let encoder: RecordEncoder
   private let unclaimed = Unclaimed()
   private var hasHelpers = false
   private var queue: [Batch] = []
@@ -69,7 +68,7 @@ final class RecordCopier {
     copiedBytes += batch.contentBytes
     unclaimed.batches.withLock { if $0.first === batch { $0.removeFirst() } }
     let isReady =
-      batch.isReady.load(ordering: .acquiring) && batch.dictionary === encoder?.currentDictionary
+      batch.isReady.load(ordering: .acquiring) && batch.dictionary === encoder.currentDictionary
     var offset = 0
     var position = 0
     for (revision, header, body) in batch.changes {
@@ -86,7 +85,7 @@ final class RecordCopier {
         throw .corrupt(path: source.path, reason: "revision \(revision) has a wrong checksum")
       }
       let frame = isReady ? batch.frames.value(of: revision, from: &position) : nil
-      if frame != nil { encoder?.train(on: content) }
+      if frame != nil { encoder.train(on: content) }
       try writer.write(
         revision,
         RevisionValue(bytes: content, tombstone: header.isTombstone),
@@ -106,11 +105,11 @@ final class RecordCopier {
       next = change.revision.successor
       return batch.contentBytes < Self.batchBytes
     }
-    batch.dictionary = encoder?.currentDictionary
+    batch.dictionary = encoder.currentDictionary
     queue.append(batch)
     queuedBytes += batch.contentBytes
     // The helpers would not be worth their start for less than one full queue.
-    guard encoder?.compresses == true, copiedBytes > 0, ProcessorLimit.count > 1 else { return }
+    guard encoder.compresses, copiedBytes > 0, ProcessorLimit.count > 1 else { return }
     if !hasHelpers { startHelpers() }
     unclaimed.batches.withLock { $0.append(batch) }
     unclaimed.wakeUps.post(())

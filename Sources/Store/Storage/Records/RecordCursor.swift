@@ -9,18 +9,17 @@ struct StoredChange {
   let body: UnsafeRawBufferPointer
 }
 
-/// Reads and verifies the records of one LMDB transaction, in either format. Bytes that it returns are valid until its next
+/// Reads and verifies the records of one LMDB transaction. Bytes that it returns are valid until its next
 /// call. One thread at a time may use it.
 final class RecordCursor {
   /// How much of the file the kernel maps at a page fault.
   private static let faultBytes = 64 << 10
 
   let cursor: LMDBCursor
-  let digestFunction: DigestFunction
   /// The length of the longest content so far, to which the buffers have grown.
   private(set) var contentBytesMax = 0
   private let codec: RecordCodec
-  private let decoder: RecordDecoder?
+  private let decoder: RecordDecoder
   private var stored = ByteWriter()
   /// The digest of the records that `checkAllKeys` has had read so far; nil at other times.
   private var scannedDigest: UInt64?
@@ -28,8 +27,7 @@ final class RecordCursor {
   init(_ cursor: LMDBCursor, _ codec: RecordCodec) {
     self.cursor = cursor
     self.codec = codec
-    digestFunction = codec.format.digestFunction
-    decoder = codec.format.isChecked ? RecordDecoder(codec) : nil
+    decoder = RecordDecoder(codec)
   }
 
   // MARK: Named keys
@@ -65,7 +63,6 @@ final class RecordCursor {
 
   private func readNamed() throws(StorageError) -> UnsafeRawBufferPointer {
     try readValue()
-    guard let decoder else { return stored.bytes }
     guard let content = decoder.decode(named: stored.bytes, key: cursor.key) else {
       let name = String(decoding: cursor.key, as: UTF8.self)
       throw damaged("the record \(name.debugDescription) has a wrong checksum")
@@ -73,9 +70,8 @@ final class RecordCursor {
     return content
   }
 
-  /// The summary of a file of format 2, which must not be older than the commit `sequenceMin`; nil in format 1.
-  func summary(sequenceMin: UInt64 = 0) throws(StorageError) -> StoreSummary? {
-    guard decoder != nil else { return nil }
+  /// The summary, which must not be older than the commit `sequenceMin`.
+  func summary(sequenceMin: UInt64 = 0) throws(StorageError) -> StoreSummary {
     guard try NamedKey.summary.withBytes(cursor.find),
       let summary = StoreSummary(decoding: try readNamed())
     else { throw damaged("its summary is missing") }
@@ -104,7 +100,7 @@ final class RecordCursor {
 
   /// The change in a record that `RecordFetcher` has copied; nil if it is incomplete or damaged, or cannot be verified.
   func verify(_ record: UnsafeRawBufferPointer, of revision: ChangeRevision) -> StoredChange? {
-    guard let decoder, let (header, headerBytes) = RecordHeader.decode(record, for: revision),
+    guard let (header, headerBytes) = RecordHeader.decode(record, for: revision),
       record.count == headerBytes + header.bodyBytes + codec.sealBytes,
       let body = try? RevisionKey(revision).withBytes({
         decoder.open(record, headerBytes: headerBytes, key: $0)
@@ -118,7 +114,7 @@ final class RecordCursor {
   func value(of change: StoredChange) throws(StorageError) -> RevisionValue {
     var content: UnsafeRawBufferPointer? = change.body
     if let number = change.header.dictionary {
-      content = decoder?.decompress(change.body, to: change.header.contentBytes, dictionary: number)
+      content = decoder.decompress(change.body, to: change.header.contentBytes, dictionary: number)
     }
     guard let content else { throw damaged("revision \(change.revision) has a wrong checksum") }
     contentBytesMax = max(contentBytesMax, content.count)
@@ -141,16 +137,16 @@ final class RecordCursor {
   }
 
   /// Visits the changes from `first` on, in ascending order, until `visit` returns false. Returns whether it never did.
-  /// `summary` is the transaction's; with it, a gap is damage unless deletions explain it.
+  /// `summary` is the transaction's. A gap is damage unless deletions explain it.
   func forEachChange(
     from first: ChangeRevision,
-    _ summary: StoreSummary?,
+    _ summary: StoreSummary,
     _ prefetcher: PagePrefetcher,
     _ visit: (StoredChange) throws(StorageError) -> Bool
   ) throws(StorageError) -> Bool {
     var reached: ChangeRevision?
     func require(_ revision: ChangeRevision) throws(StorageError) {
-      guard summary?.lacks(revision, from: first, reached: reached) == true else { return }
+      guard summary.lacks(revision, from: first, reached: reached) else { return }
       throw damaged("revision \(revision) is missing")
     }
     var lists = DeletionLists(beside: cursor, codec, summary)
@@ -170,7 +166,7 @@ final class RecordCursor {
       guard try visit(change) else { return false }
       isFound = try cursor.move(MDB_NEXT)
     }
-    if let summary { try require(summary.lastWritten) }
+    try require(summary.lastWritten)
     return true
   }
 
@@ -178,14 +174,6 @@ final class RecordCursor {
   @inline(__always)
   private func read(_ revision: ChangeRevision) throws(StorageError) -> StoredChange {
     try readValue()
-    guard let decoder else {
-      guard let value = RevisionValue(plainRecord: stored.bytes) else {
-        throw damaged("revision \(revision) is malformed")
-      }
-      var header = RecordHeader(contentBytes: value.bytes.count)
-      header.isTombstone = value.tombstone
-      return StoredChange(revision: revision, header: header, body: value.bytes)
-    }
     guard let (header, headerBytes) = RecordHeader.decode(stored.bytes, for: revision) else {
       throw damaged("revision \(revision) is malformed")
     }
@@ -218,7 +206,7 @@ final class RecordCursor {
   private func digestPiece(from start: Int) {
     guard let digest = scannedDigest else { return }
     let piece = UnsafeRawBufferPointer(rebasing: stored.bytes[start...])
-    scannedDigest = digest &+ digestFunction.term(key: cursor.key, piece: piece)
+    scannedDigest = digest &+ DigestTerm.of(key: cursor.key, piece: piece)
   }
 
   /// The digest term of the key at the cursor's position, and the part of its value that is
@@ -227,7 +215,7 @@ final class RecordCursor {
     stored.removeAll()
     let count = StoreSummary.digestedBytes(of: cursor.valueBytes, under: cursor.key)
     try cursor.appendValue(bytesMax: count, to: &stored)
-    return (digestFunction.term(key: cursor.key, digested: stored.bytes), stored.bytes)
+    return (DigestTerm.of(key: cursor.key, digested: stored.bytes), stored.bytes)
   }
 
   /// Verifies that the named keys are exactly those that were written, with their last values. The index has its own check.
@@ -286,21 +274,5 @@ final class RecordCursor {
 
   private func damaged(_ reason: String) -> StorageError {
     .corrupt(path: codec.path, reason: reason)
-  }
-}
-
-extension RevisionValue {
-  /// The value in a record of format 1, or nil when that is malformed.
-  @inline(__always)
-  init?(plainRecord record: UnsafeRawBufferPointer) {
-    guard let flags = record.first, flags <= 1 else { return nil }
-    self.init(bytes: UnsafeRawBufferPointer(rebasing: record[1...]), tombstone: flags == 1)
-  }
-
-  /// Appends the record of format 1.
-  @inline(__always)
-  func appendPlainRecord(to writer: inout ByteWriter) {
-    writer.append(byte: tombstone ? 1 : 0)
-    writer.append(bytes)
   }
 }

@@ -1,7 +1,7 @@
 import CMartletSupport
 import MartletBase
 
-/// The fields before the body of a record of format 2.
+/// The fields before the body of a record.
 struct RecordHeader {
   /// The longest encoding: the flags and five varints.
   static let bytesMax = 1 + 5 * 10

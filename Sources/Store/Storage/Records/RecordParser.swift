@@ -13,7 +13,7 @@ package struct RecordParser {
   private var incomplete: [UInt8] = []
   private var lastMetadata: String?
   private var lastRevision: ChangeRevision?
-  /// Nil unless the stream has format 2.
+  /// Nil unless the stream is compressed.
   private var decoder: FrameDecoder?
 
   /// Why a stream of records is invalid.
@@ -35,7 +35,7 @@ package struct RecordParser {
       case .strangeValue(let revision): "revision \(revision) has a malformed value"
       case .valueTooLong(let count): "a record has a value of \(count) bytes"
       case .formatNewer(let format):
-        "the records have format \(format), but this release supports only up to \(FileFormat.checkedVersion)"
+        "the records have format \(format), but this release supports only up to \(RecordStream.compressedVersion)"
       case .disordered: "the records are out of order"
       case .cutOff: "the last record is truncated"
       }
@@ -124,7 +124,10 @@ package struct RecordParser {
     guard revision >= .first, revision.sub >= 0 else { throw .strangeKey }
     if let lastRevision, lastRevision >= revision { throw .disordered }
     lastRevision = revision
-    if let plain = RevisionValue(plainRecord: value) { return .revision(revision, plain) }
+    if let flags = value.first, flags <= 1 {
+      let pair = UnsafeRawBufferPointer(rebasing: value[1...])
+      return .revision(revision, RevisionValue(bytes: pair, tombstone: flags == 1))
+    }
     guard let (plain, compressed) = decoder?.decode(value) else { throw .strangeValue(revision) }
     return .revision(revision, plain, compressed: compressed)
   }
@@ -144,12 +147,12 @@ package struct RecordParser {
     guard lastRevision == nil, lastMetadata == nil, decoder == nil else { throw .disordered }
     guard value.count == MemoryLayout<UInt32>.size else { throw .strangeKey }
     let format = UInt32(littleEndian: value.loadUnaligned(as: UInt32.self))
-    guard format <= FileFormat.checkedVersion else { throw .formatNewer(format) }
-    if format == FileFormat.checkedVersion { decoder = FrameDecoder() }
+    guard format <= RecordStream.compressedVersion else { throw .formatNewer(format) }
+    if format == RecordStream.compressedVersion { decoder = FrameDecoder() }
   }
 }
 
-/// Decompresses the changes in a stream of format 2. Any input is safe.
+/// Decompresses the changes in a compressed stream. Any input is safe.
 private final class FrameDecoder {
   private let decompressor = Decompressor()
   private var dictionaries: [CompressionDictionary] = []

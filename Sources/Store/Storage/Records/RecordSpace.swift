@@ -21,7 +21,7 @@ package enum RecordSpace {
   private static let wasteBytesMax = 384
   private static let splitBytesMax = 64 << 10
 
-  /// The bytes for an encoded pair of `count` bytes in format 1; 0 for none.
+  /// The bytes for an encoded pair of `count` bytes and one byte of flags, uncompressed; 0 for none.
   @inline(__always)
   package static func bytes(ofPair count: Int) -> Int {
     count > 0 ? bytes(ofValue: count + 1) : 0
@@ -39,7 +39,7 @@ package enum RecordSpace {
     return Int(UInt32(pageBytes) / (UInt32(pageBytes - pageHeaderBytes) / UInt32(withSlot)))
   }
 
-  /// How much of a record of format 2 is stored under the revision's own key.
+  /// How much of a record is stored under the revision's own key.
   @inline(__always)
   static func firstPieceBytes(ofRecord count: Int) -> Int {
     guard nodeOverheadBytes + count > nodeBytesMax, count <= splitBytesMax else { return count }

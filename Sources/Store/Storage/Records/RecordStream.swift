@@ -2,33 +2,36 @@ import Glibc
 package import MartletBase
 import MartletCompression
 
-// The format in which the records of a store are sent to another member, in the order of their keys:
+// The format in which the records of a store are sent to another member or to a backup, in the order of their keys:
 //
 //     0   length of the key: 1 byte
 //     1   length of the value: 4 bytes, little endian
-//     5   the key, then the value, as format 1 has them (see `FORMAT.md`)
+//     5   the key, then the value
 //
-// In a stream of format 2, dictionaries follow the format, and a compressed change is the fields of its record without the
-// predecessor, and its frame. The stream may be cut into parts anywhere.
+// `FORMAT.md` describes the values. The stream may be cut into parts anywhere.
 
 package enum RecordStream {
   static let headBytes = 5
+  /// The number of a stream without compression, as a backup has it.
+  static let plainVersion: UInt32 = 1
+  /// The number of a stream with dictionaries and compressed changes, as members send it.
+  static let compressedVersion: UInt32 = 2
   /// Longest value in a stream, in bytes. The export of a store with a longer one fails.
   static let valueBytesMax = 64 << 20
 
-  /// Appends the record with which a stream begins.
+  /// Appends the record with which a plain stream begins.
   package static func appendFormat(to writer: inout ByteWriter) throws(StorageError) {
-    try FileFormat(StoreEncoding()).encoded.withBytes { value throws(StorageError) in
+    try withUnsafeBytes(of: plainVersion.littleEndian) { value throws(StorageError) in
       try append(NamedKey.format, value, to: &writer)
     }
   }
 
-  /// Appends the records with which a stream of format 2 begins.
+  /// Appends the records with which a compressed stream begins.
   static func appendFormat(
     with dictionaries: [CompressionDictionary],
     to writer: inout ByteWriter
   ) throws(StorageError) {
-    try withUnsafeBytes(of: FileFormat.checkedVersion.littleEndian) { value throws(StorageError) in
+    try withUnsafeBytes(of: compressedVersion.littleEndian) { value throws(StorageError) in
       try append(NamedKey.format, value, to: &writer)
     }
     for (index, dictionary) in dictionaries.enumerated() {
@@ -38,7 +41,7 @@ package enum RecordStream {
     }
   }
 
-  /// Appends a change to a stream of format 2. `fields` is scratch space.
+  /// Appends a change to a compressed stream. `fields` is scratch space.
   static func append(
     _ change: StoredChange,
     fields: inout ByteWriter,
@@ -68,7 +71,8 @@ package enum RecordStream {
       try RevisionKey(revision).withBytes { key throws(StorageError) in
         try appendHead(key: key, valueBytes: 1 + value.bytes.count, to: &writer)
       }
-      value.appendPlainRecord(to: &writer)
+      writer.append(byte: value.tombstone ? 1 : 0)
+      writer.append(value.bytes)
     }
   }
 

@@ -3,37 +3,26 @@ import MartletBase
 import MartletCompression
 import Synchronization
 
-/// Writes and removes the records of one LMDB transaction, in either format, and keeps the summary up to date.
+/// Writes and removes the records of one LMDB transaction, and keeps the summary up to date.
 struct RecordWriter: ~Copyable {
   var summary: StoreSummary
   let records: RecordCursor
   let cursor: LMDBCursor
   private let environment: LMDBEnvironment
   let codec: RecordCodec
-  /// Nil in format 1.
-  private let encoder: RecordEncoder?
+  private let encoder: RecordEncoder
   /// Nil if the file has no index.
   private(set) var index: IndexEditor?
-  private var plainRecord = ByteWriter()
 
-  /// `summary` is that of the last commit. A file of format 1 has none, and gets none.
-  init(
-    _ records: RecordCursor,
-    _ environment: LMDBEnvironment,
-    _ summary: StoreSummary
-  ) throws(StorageError) {
-    var summary = summary
-    let encoder = environment.encoder
-    if encoder == nil, try records.cursor.move(MDB_LAST) {
-      summary.lastWritten = RevisionKey.revision(of: records.cursor.key) ?? .first
-    }
+  /// `summary` is that of the last commit.
+  init(_ records: RecordCursor, _ environment: LMDBEnvironment, _ summary: StoreSummary) {
     self.records = records
     cursor = records.cursor
     self.environment = environment
     codec = environment.codec
-    self.encoder = encoder
+    encoder = environment.encoder
     self.summary = summary
-    guard let encoder, let state = summary.index else { return }
+    guard let state = summary.index else { return }
     index = IndexEditor(state, cursor, environment, encoder)
   }
 
@@ -79,11 +68,6 @@ struct RecordWriter: ~Copyable {
     let predecessor = isLast ? summary.lastWritten : .first
     if isLast { summary.lastWritten = revision }
     try RevisionKey(revision).withBytes { key throws(StorageError) in
-      guard let encoder else {
-        plainRecord.removeAll()
-        value.appendPlainRecord(to: &plainRecord)
-        return try cursor.put(key, plainRecord.bytes, isLast: isLast)
-      }
       let record = encoder.encode(
         value,
         compressed: compressed,
@@ -106,7 +90,7 @@ struct RecordWriter: ~Copyable {
   ) throws(StorageError) {
     try RevisionKey(revision).forEachPiece(of: record) { key, piece throws(StorageError) in
       try cursor.put(key, piece, isLast: isLast)
-      summary.revisionDigest &+= records.digestFunction.term(key: key, piece: piece)
+      summary.revisionDigest &+= DigestTerm.of(key: key, piece: piece)
       summary.storedSpace += RecordSpace.bytes(ofValue: piece.count)
     }
   }
@@ -115,29 +99,24 @@ struct RecordWriter: ~Copyable {
 
   mutating func write(named key: [UInt8], _ content: UnsafeRawBufferPointer) throws(StorageError) {
     try key.withBytes { key throws(StorageError) in
-      try put(named: key, encoder?.encode(content, key: key) ?? content)
+      try put(named: key, encoder.encode(content, key: key))
     }
   }
 
   /// Writes the first key of a new file.
   mutating func writeFormat() throws(StorageError) {
-    try write(format: codec.format.encoded)
-  }
-
-  /// Returns the index. A file without one gets an empty one, which changes format 2 to format 3.
-  mutating func beginIndex() throws(StorageError) -> IndexEditor {
-    if let index { return index }
-    guard let encoder else { preconditionFailure("an index in a file of format 1") }
-    try write(format: codec.format.encodedWithIndex)
-    let empty = IndexEditor(IndexSummary(), cursor, environment, encoder)
-    index = empty
-    return empty
-  }
-
-  private mutating func write(format: [UInt8]) throws(StorageError) {
+    let format: [UInt8] = codec.format.encoded
     try NamedKey.format.withBytes { key throws(StorageError) in
       try format.withBytes { value throws(StorageError) in try put(named: key, value) }
     }
+  }
+
+  /// Returns the index. A file without one gets an empty one.
+  mutating func beginIndex() -> IndexEditor {
+    if let index { return index }
+    let empty = IndexEditor(IndexSummary(), cursor, environment, encoder)
+    index = empty
+    return empty
   }
 
   private mutating func put(
@@ -146,7 +125,7 @@ struct RecordWriter: ~Copyable {
   ) throws(StorageError) {
     if try cursor.find(key) { try subtractNamed() }
     summary.namedSpace += RecordSpace.bytes(ofValue: value.count, under: key)
-    summary.namedDigest &+= records.digestFunction.term(key: key, digested: value)
+    summary.namedDigest &+= DigestTerm.of(key: key, digested: value)
     try cursor.put(key, value)
   }
 
@@ -163,7 +142,6 @@ struct RecordWriter: ~Copyable {
 
   /// Writes the dictionaries after the first `storedCount`, the rest of the index, and the summary. Returns how many dictionaries there are.
   mutating func finish(dictionariesStored storedCount: Int) throws(StorageError) -> Int {
-    guard let encoder else { return 0 }
     let dictionaries = codec.dictionaries.withLock { $0 }
     for index in storedCount..<dictionaries.count {
       try dictionaries[index].bytes.withBytes { bytes throws(StorageError) in

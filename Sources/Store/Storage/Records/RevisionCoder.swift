@@ -1,6 +1,6 @@
 package import MartletBase
 
-/// Encodes and decodes single revisions as a file of format 2 does, for a storage that keeps the records elsewhere. One thread at a
+/// Encodes and decodes single revisions as a store's file does, for a storage that keeps the records elsewhere. One thread at a
 /// time may use it.
 package final class RevisionCoder {
   private let codec: RecordCodec
@@ -9,9 +9,7 @@ package final class RevisionCoder {
   private lazy var decoder = RecordDecoder(codec)
 
   package convenience init(_ encoding: StoreEncoding) {
-    var encoding: StoreEncoding = encoding
-    encoding.isChecked = true
-    let codec = RecordCodec(path: "", format: FileFormat(encoding), cacheBytes: 0)
+    let codec = RecordCodec(path: "", format: FileFormat(dataKey: encoding.key), cacheBytes: 0)
     self.init(codec, compresses: encoding.compresses)
   }
 

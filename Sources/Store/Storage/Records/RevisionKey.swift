@@ -97,8 +97,8 @@ enum NamedKey {
     key.first == UInt8(ascii: "r")
   }
 
-  /// The key of the block of the stored index that ends at `bound`. These keys sort after all other named ones. Only format 4 has
-  /// the count.
+  /// The key of the block of the stored index that ends at `bound`. These keys sort after all other named ones. Without
+  /// the count, it is the lowest key that such a block can have.
   static func indexBlock(_ bound: ChangeRevision, entryCount: Int? = nil) -> [UInt8] {
     var key = [UInt8(ascii: "x")] + RevisionKey(bound).bytes()
     if let count = entryCount.map(UInt16.init(clamping:)) {

@@ -1,26 +1,26 @@
 /// How a key and its stored value become a term of the digests in a `StoreSummary`.
-enum DigestFunction: Sendable {
-  /// Formats 2 and 3. The CRC of bytes that end with their own CRC is a constant, so this gives the same term for all
-  /// unencrypted records that it covers completely.
-  case checksum
-  /// Format 4. It is not linear, so no checksum within a record can cancel the rest.
-  case hash
-
+package enum DigestTerm {
+  /// The function is not linear, so no checksum within a record can cancel the rest.
   @inline(__always)
-  func term(key: UnsafeRawBufferPointer, digested: UnsafeRawBufferPointer) -> UInt64 {
-    switch self {
-    case .checksum: Self.mix(UInt64(MartletStorage.checksum(key: key, digested)))
-    case .hash: Self.add(digested, to: Self.add(key, to: UInt64(digested.count << 16 | key.count)))
-    }
+  static func of(key: UnsafeRawBufferPointer, digested: UnsafeRawBufferPointer) -> UInt64 {
+    add(digested, to: add(key, to: UInt64(digested.count << 16 | key.count)))
   }
 
   /// The term of a piece of a change.
   @inline(__always)
-  func term(key: UnsafeRawBufferPointer, piece: UnsafeRawBufferPointer) -> UInt64 {
-    term(
+  static func of(key: UnsafeRawBufferPointer, piece: UnsafeRawBufferPointer) -> UInt64 {
+    of(
       key: key,
       digested: UnsafeRawBufferPointer(rebasing: piece.prefix(StoreSummary.digestedBytes))
     )
+  }
+
+  /// The term of a block of the index. It is made from a CRC, which is faster for long values.
+  package static func ofChecksum(
+    key: UnsafeRawBufferPointer,
+    digested: UnsafeRawBufferPointer
+  ) -> UInt64 {
+    mix(UInt64(checksum(key: key, digested)))
   }
 
   @inline(__always)
