@@ -3,6 +3,9 @@
 ///
 /// Values are canonical (lower-case scheme, no surrounding spaces), so equal addresses compare equal
 /// and `description` is what member IDs are computed from.
+///
+/// `URLComponents` cannot read these URLs. It rejects socket names such as `unix://m1:peer`. This parser also decides whether a
+/// committed membership change takes effect, so it must accept the same texts in every release, even `http://[fd00::{n}]:2380`.
 package struct ServerURL: Hashable, Comparable, Sendable, CustomStringConvertible {
   package enum Scheme: String, Sendable {
     case http

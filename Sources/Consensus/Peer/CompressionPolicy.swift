@@ -1,4 +1,3 @@
-package import MartletReplica
 package import NIOCore
 
 /// Decides whether data for a peer is worth compressing. It is if the peer is distant, or if the link to it has been
@@ -13,8 +12,6 @@ package struct CompressionPolicy: Sendable {
     package init() {}
   }
 
-  /// The highest feature level that the peer supports.
-  package var peerLevel = FeatureLevel.initial
   /// The shortest round trip of the connection; zero if it is not known.
   package var roundTrip = TimeAmount.zero
   private let thresholds: Thresholds
@@ -35,7 +32,7 @@ package struct CompressionPolicy: Sendable {
   }
 
   package func compresses(at now: NIODeadline) -> Bool {
-    peerLevel >= .checkedRecords && (roundTrip >= thresholds.distantRoundTrip || now < slowUntil)
+    roundTrip >= thresholds.distantRoundTrip || now < slowUntil
   }
 
   /// Notes that the link accepts no more data for now.

@@ -30,7 +30,7 @@ package final class IncarnationRegistry: Sendable {
     mayBeCopy: Bool = false,
     changed: @escaping @Sendable () -> Void = {}
   ) {
-    state = Mutex(table ?? .earlierRelease)
+    state = Mutex(table ?? .original)
     self.mayBeCopy = mayBeCopy
     self.changed = changed
   }
@@ -90,7 +90,7 @@ package final class IncarnationRegistry: Sendable {
     let table: Martletpb.IncarnationTable = table
     let bytes: [UInt8] = Martletpb.IncarnationTable(lineage: table.lineage, own: table.own)
       .encoded()
-    return ("martlet-holder", bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined())
+    return ("martlet-holder", Hex.encode(bytes))
   }
 
   /// Reads that metadata from a call of the member `id`.
@@ -100,14 +100,9 @@ package final class IncarnationRegistry: Sendable {
   ) throws(RPCStatus)
     -> Martletpb.IncarnationTable
   {
-    guard let text = call.header(named: "martlet-holder") else { return .earlierRelease }
-    let digits: [Int] = text.compactMap(\.hexDigitValue)
-    let bytes: [UInt8] = (0..<digits.count / 2).map { (index: Int) -> UInt8 in
-      let high: Int = digits[2 * index]
-      let low: Int = digits[2 * index + 1]
-      return UInt8(high << 4 | low)
-    }
-    guard let table = try? Martletpb.IncarnationTable(decoding: bytes), table.peers.isEmpty,
+    guard let text = call.header(named: "martlet-holder") else { return .init() }
+    guard let bytes = Hex.decode(text),
+      let table = try? Martletpb.IncarnationTable(decoding: bytes), table.peers.isEmpty,
       table.own == nil || table.own?.memberID == id.rawValue
     else { throw RPCStatus(.invalidArgument, "the metadata martlet-holder is invalid") }
     return table

@@ -201,8 +201,7 @@ private final class OutgoingSnapshot: Sendable {
     chunk.data = data
     let link = link()
     let now = NIODeadline.now()
-    var own = state.withLock { $0.compression }
-    own.peerLevel = link.peerLevel
+    let own: CompressionPolicy = state.withLock { $0.compression }
     guard chunk.offset > 0, link.compresses(at: now) || own.compresses(at: now),
       let compressed = data.withUnsafeBytes({ CompressedData(compressing: $0, with: Compressor()) })
     else { return }

@@ -2,8 +2,7 @@ import MartletMembership
 import MartletRPCServer
 import Synchronization
 
-/// This member's peer URLs, which it sends with every stream and call; see `PeerDirectory`. Released versions
-/// ignore the header and do not send it. Thread-safe.
+/// This member's peer URLs, which it sends with every stream and call; see `PeerDirectory`. Thread-safe.
 final class PeerAnnouncement: Sendable {
   private let text = Mutex("")
 

@@ -3,6 +3,7 @@ import MartletBase
 import MartletCompression
 import MartletEvents
 import MartletInternalProto
+import MartletMembership
 import MartletProto
 import MartletRPC
 import MartletRPCServer
@@ -15,10 +16,9 @@ import Synchronization
 final class PeerCallService: PeerService, @unchecked Sendable {
   private unowned let transport: PeerTransport
   private let loop: RPCServerLoop
-  /// The senders of the open streams of messages, the highest feature level that each supports, its process, and the
-  /// `IncarnationRegistry.epoch` in which it was admitted.
-  private var streams:
-    [CallID: (from: MemberID, level: FeatureLevel, instance: UInt64, epoch: Int)] = [:]
+  /// The senders of the open streams of messages, each with its process and the `IncarnationRegistry.epoch` in which it was
+  /// admitted.
+  private var streams: [CallID: (from: MemberID, instance: UInt64, epoch: Int)] = [:]
   private var snapshots: [CallID: IncomingSnapshot] = [:]
   private lazy var decompressor = Decompressor()
 
@@ -37,9 +37,14 @@ final class PeerCallService: PeerService, @unchecked Sendable {
 
   private func admit(_ call: ServerCall) -> (from: MemberID, epoch: Int)? {
     loop.eventLoop.assertInEventLoop()
+    if let noteCaller = handlers.noteCaller {
+      noteCaller(PeerAnnouncement.urls(of: call))
+      call.finish(.unavailable("the member is not ready"))
+      return nil
+    }
     do throws(RPCStatus) {
       let from = try PeerMetadata.caller(of: call, configuration, isRemoved: handlers.isRemoved)
-      try rejectCopy(call, PeerMetadata.instance(of: call), transport.traffic(with: from))
+      try checkProcess(call, PeerMetadata.instance(of: call), transport.traffic(with: from))
       let incarnations = try IncarnationRegistry.table(of: call, from: from)
       let epoch: Int = try configuration.incarnations.admit(incarnations, wasDialed: false)
       transport.learn(PeerAnnouncement.urls(of: call), of: from)
@@ -50,12 +55,17 @@ final class PeerCallService: PeerService, @unchecked Sendable {
     }
   }
 
-  private func rejectCopy(
+  /// Throws if the calling process is a copy of its member, or if its greeting was refused.
+  private func checkProcess(
     _ call: ServerCall,
     _ instance: UInt64,
     _ traffic: PeerTraffic?
   ) throws(RPCStatus) {
-    guard let traffic, traffic.copies.withLock({ $0.isCopy(instance) }) else { return }
+    guard let traffic else { return }
+    if let objection = traffic.contact.withLock({ $0.objection(toCaller: instance) }) {
+      throw RPCStatus(.failedPrecondition, objection)
+    }
+    guard traffic.copies.withLock({ $0.isCopy(instance) }) else { return }
     let host = String(HostAndPort(call.peerAddress[...])?.host ?? "")
     traffic.copies.withLock { $0.noteRejection(of: host, now: PeerTransport.now) }
     throw CopyDetector.rejection
@@ -107,14 +117,14 @@ final class PeerCallService: PeerService, @unchecked Sendable {
 
   func raftStreamStarted(_ call: ServerCall) {
     guard let (from, epoch) = admit(call) else { return }
-    streams[call.id] = (from, PeerMetadata.level(of: call), PeerMetadata.instance(of: call), epoch)
+    streams[call.id] = (from, PeerMetadata.instance(of: call), epoch)
     let greeting = Martletpb.PeerGreeting(
       clusterID: configuration.clusterID.rawValue,
       memberID: configuration.memberID.rawValue,
       protocolVersion: PeerConfiguration.protocolVersion,
       serverVersion: PeerContact.greetingVersion(configuration.serverVersion),
       supportedLevel: FeatureLevel.supported.number,
-      offeredLevel: configuration.levels.offered.number,
+      offeredLevel: configuration.offeredLevel.number,
       leaderPriority: Int64(configuration.leaderPriority),
       instance: configuration.instance,
       holders: configuration.incarnations.table
@@ -126,16 +136,14 @@ final class PeerCallService: PeerService, @unchecked Sendable {
 
   func raftStream(_ request: IncomingMessage<Martletpb.RaftBatch.View>, _ call: ServerCall) {
     loop.eventLoop.assertInEventLoop()
-    guard let (from, level, instance, epoch) = streams[call.id] else { return }
+    guard let (from, instance, epoch) = streams[call.id] else { return }
     guard epoch == configuration.incarnations.epoch else {
       forgetStream(call.id)
       return call.finish(IncarnationRegistry.outdated)
     }
     let traffic = transport.traffic(with: from)
     do throws(RPCStatus) {
-      // The cluster's level may have risen since the stream was opened.
-      try PeerMetadata.check(level, configuration)
-      try rejectCopy(call, instance, traffic)
+      try checkProcess(call, instance, traffic)
     } catch {
       forgetStream(call.id)
       return refuse(call, error)

@@ -1,5 +1,6 @@
 package import MartletBase
 package import MartletMembership
+package import MartletReplica
 package import NIOCore
 
 /// Another member, and where it listens for its peers.
@@ -20,8 +21,9 @@ package struct PeerConfiguration: Sendable {
   package var memberID: MemberID
   /// The version of this build, which is sent to the other members.
   package var serverVersion: String
+  /// See `ReplicaConfiguration.offeredLevel`.
+  package var offeredLevel: FeatureLevel = .supported
   /// Shared by all copies of the configuration.
-  package var levels = PeerLevels()
   package var incarnations = IncarnationRegistry()
   /// The peer URLs that the member was started with. It announces them besides those in its member table.
   package var advertisedURLs: [ServerURL] = []
@@ -54,7 +56,8 @@ package struct PeerConfiguration: Sendable {
   /// The first and the longest wait after a lost or refused connection. The wait doubles with each
   /// attempt, and the actual one is drawn at random from its upper half.
   package var reconnectDelayMin = TimeAmount.milliseconds(50)
-  package var reconnectDelayMax = TimeAmount.seconds(2)
+  /// A lone founder listens a little longer than this for the members of a cluster that it would replace.
+  package var reconnectDelayMax = TimeAmount.milliseconds(500)
   package var connectTimeout = TimeAmount.seconds(3)
   /// How long a connection may be silent before it is pinged.
   package var keepaliveInterval = TimeAmount.seconds(2)

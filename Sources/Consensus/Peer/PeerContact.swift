@@ -1,4 +1,7 @@
 package import MartletBase
+import MartletInternalProto
+import MartletProto
+import MartletReplica
 
 /// What this member knows about its connection to a peer.
 package struct PeerContact: Sendable {
@@ -11,13 +14,14 @@ package struct PeerContact: Sendable {
   package internal(set) var failure: ConnectionFault?
   /// Why the last check of a new TLS connection has failed, although the stream is open.
   package internal(set) var handshakeFailure: ConnectionFault?
-  /// The peer's Martlet version according to its latest greeting. Nil before the first greeting, and for releases up to
-  /// 0.2.0, which do not send it.
+  /// The peer's Martlet version according to its latest greeting. Nil before the first greeting, or if that names none.
   package private(set) var release: String?
   /// The `PeerConfiguration.instance` of the last process that was connected; 0 if it is unknown.
   package private(set) var instance: UInt64 = 0
   /// When the last few new processes were first connected.
   private var starts: [UInt64] = []
+  /// Why the process of the latest greeting is refused; nil if it is not.
+  private var refusal: (instance: UInt64, reason: String)?
 
   private static let startsMax: Int = 20
   private static let startsPeriodNanoseconds: UInt64 = 600_000_000_000
@@ -48,10 +52,20 @@ package struct PeerContact: Sendable {
     handshakeFailure = nil
   }
 
-  mutating func noteGreeting(version: String) {
-    let metadata = version.drop { $0 != "+" }
+  /// Notes the peer's release, and returns why a member whose cluster is at `level` refuses it; nil if it does not.
+  mutating func judge(_ greeting: Martletpb.PeerGreeting, at level: FeatureLevel) -> String? {
+    let metadata = greeting.serverVersion.drop { $0 != "+" }
     release =
       metadata.hasPrefix(Self.releaseMarker)
       ? String(metadata.dropFirst(Self.releaseMarker.count).prefix(Self.releaseCharactersMax)) : nil
+    let offer = FeatureLevel(greeting.offeredLevel)
+    refusal = UpgradePath.objection(toRelease: release, offering: offer, at: level)
+      .map { (greeting.instance, $0) }
+    return refusal?.reason
+  }
+
+  /// Calls name neither a release nor an offer, so the verdict on a process's greeting applies to its calls.
+  func objection(toCaller instance: UInt64) -> String? {
+    refusal?.instance == instance ? refusal?.reason : nil
   }
 }

@@ -1,5 +1,6 @@
 package import MartletBase
 package import MartletInternalProto
+package import MartletMembership
 package import MartletProto
 package import MartletRPC
 package import MartletRaft
@@ -53,6 +54,9 @@ package struct PeerHandlers: Sendable {
   /// A peer's clock differs by more than a second from this member's. Repeated while it lasts.
   package var clockDrifts: @Sendable (MemberID, ClockDrift) -> Void = { _, _ in }
 
+  /// The cluster's feature level, as far as this member has applied the log.
+  package var clusterLevel: @Sendable () -> FeatureLevel = { .supported }
+
   /// The feature level that a peer offers, when a connection to it is open; nil when that connection is lost.
   package var offered: @Sendable (MemberID, FeatureLevel?) -> Void = { _, _ in }
 
@@ -66,6 +70,9 @@ package struct PeerHandlers: Sendable {
   /// Peers cannot connect to this member's port, and reach it only over its own connections. Their calls
   /// fail, so this member should not lead. Repeated while it lasts.
   package var portUnreachable: @Sendable () -> Void = {}
+
+  /// If set, every call is rejected, and the peer URLs of its sender are passed here.
+  package var noteCaller: (@Sendable ([ServerURL]) -> Void)?
 
   package var requests = PeerRequests()
 

@@ -23,19 +23,17 @@ extension PeerLink {
       failed(link.url, "cannot decode the peer's greeting")
       return
     }
-    peerLevel = FeatureLevel(greeting.supportedLevel)
-    if greeting.memberID == peer.id.rawValue {
-      peer.traffic.contact.withLock { $0.noteGreeting(version: greeting.serverVersion) }
-    }
-    if let complaint = peer.metadata.complaint(about: greeting)
-      ?? peer.configuration.levels.objection(to: peerLevel)
-    {
+    if let complaint = peer.metadata.complaint(about: greeting) {
       let isForeign: Bool = greeting.clusterID != peer.configuration.clusterID.rawValue
       failed(link.url, complaint, isForeign ? .otherCluster : .other)
       return
     }
+    let level: FeatureLevel = peer.handlers.clusterLevel()
+    if let objection = peer.traffic.contact.withLock({ $0.judge(greeting, at: level) }) {
+      return failed(link.url, objection)
+    }
     do throws(RPCStatus) {
-      let incarnations: Martletpb.IncarnationTable = greeting.holders ?? .earlierRelease
+      let incarnations: Martletpb.IncarnationTable = greeting.holders ?? .init()
       link.epoch = try peer.configuration.incarnations.admit(incarnations, wasDialed: true)
     } catch {
       return failed(link.url, error.message)
@@ -47,7 +45,6 @@ extension PeerLink {
     portCheck.end()
     copyVerdict = CopyVerdict()
     state = .open
-    compression.withLock { $0.peerLevel = peerLevel }
     measureRoundTrip(of: link)
     peer.routes.prefer(link.url)
     pair()
@@ -68,7 +65,7 @@ extension PeerLink {
   }
 
   private func receivedBatch(_ bytes: UnsafeRawBufferPointer, on link: LinkConnection) {
-    guard link.isPaired, peer.configuration.levels.objection(to: peerLevel) == nil else { return }
+    guard link.isPaired else { return }
     guard link.epoch == peer.configuration.incarnations.epoch else {
       return failed(link.url, IncarnationRegistry.outdated.message)
     }

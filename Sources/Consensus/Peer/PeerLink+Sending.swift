@@ -59,15 +59,10 @@ extension PeerLink {
   /// Sends waiting messages as long as the stream is writable.
   func pump() {
     peer.eventLoop.assertInEventLoop()
-    // The cluster's level may have risen since the greeting.
-    let objection = peer.configuration.levels.objection(to: peerLevel)
-    if let stream = returnStream {
-      return objection == nil ? pump(into: stream) : queue.removeAll()
-    }
+    if let stream = returnStream { return pump(into: stream) }
     guard case .open = state, let link = connection, let connection = link.connection,
       let call = link.call
     else { return }
-    if let objection { return failed(link.url, objection) }
     guard !queue.isEmpty, !isYielding else { return }
     let now = NIODeadline.now()
     let compresses = compression.withLock { $0.compresses(at: now) }

@@ -53,8 +53,6 @@ final class PeerLink: @unchecked Sendable {
   var urlIndex = 0
   var connection: LinkConnection?
   var attempt = 0
-  /// The highest feature level that the peer supports, according to its latest greeting.
-  var peerLevel = FeatureLevel.initial
   var greetingTimer: Scheduled<Void>?
 
   init(_ lane: Lane, to peer: PeerContext, transport: PeerTransport) {

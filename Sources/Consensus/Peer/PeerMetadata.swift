@@ -70,16 +70,14 @@ struct PeerMetadata: Sendable {
         "\(StatusKind.otherMember.text): this member is \(own.memberID)\(hint)"
       )
     }
-    try check(level(of: call), own)
+    let level: UInt64 = call.header(named: "martlet-level").flatMap { UInt64($0) } ?? 0
+    guard FeatureLevel(level) >= .minimum else {
+      throw RPCStatus(.failedPrecondition, UpgradePath.oldPeer)
+    }
     return caller
   }
 
-  /// The highest feature level that the caller supports.
-  static func level(of call: ServerCall) -> FeatureLevel {
-    call.header(named: "martlet-level").flatMap { UInt64($0) }.map(FeatureLevel.init) ?? .initial
-  }
-
-  /// See `PeerConfiguration.instance`; 0 if the caller, such as a released version, has not sent it.
+  /// See `PeerConfiguration.instance`; 0 if the caller has not sent it.
   static func instance(of call: ServerCall) -> UInt64 {
     call.header(named: "martlet-instance").flatMap { UInt64($0, radix: 16) } ?? 0
   }
@@ -89,16 +87,9 @@ struct PeerMetadata: Sendable {
     ("martlet-store-bytes", String(storeBytes))
   }
 
-  /// The value of that field; nil if the caller, such as a released version, has not sent it.
+  /// The value of that field; nil if the caller has not sent it.
   static func storeBytes(of call: ServerCall) -> UInt64? {
     call.header(named: "martlet-store-bytes").flatMap { UInt64($0) }
-  }
-
-  /// Throws the status for a caller that does not support the cluster's feature level.
-  static func check(_ level: FeatureLevel, _ own: PeerConfiguration) throws(RPCStatus) {
-    if let objection = own.levels.objection(to: level) {
-      throw RPCStatus(.failedPrecondition, objection)
-    }
   }
 
   /// Why the answering member is not the one that was called; nil when it is.

@@ -34,7 +34,7 @@ extension PeerTransport {
   }
 
   /// Takes from a peer the URLs of the members that this one cannot reach: of those that have moved, and of the
-  /// leader, which does not announce them itself if it runs a released version.
+  /// leader.
   package func learnPeers(from cluster: Martletpb.ClusterStateResponse) {
     let id = MemberID(cluster.leaderID)
     if connectedSince(id) == nil,

@@ -2,7 +2,7 @@ import MartletBase
 import MartletRaft
 
 // raftpb.Message has no fields for a `ProposalMessage`, so on the wire it borrows those of Raft's own
-// messages. Released versions fix this layout:
+// messages. The protocol fixes this layout:
 //
 // | field        | content                                                           |
 // |--------------|-------------------------------------------------------------------|

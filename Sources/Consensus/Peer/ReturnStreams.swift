@@ -8,7 +8,7 @@ import MartletRaft
 ///
 /// While a peer's port refuses connections, messages for it are sent as responses on its own `RaftStream`:
 /// after the greeting, each response is a `martletpb.RaftBatch`. A caller permits that by naming the stream's
-/// lane in the header `martlet-lane`, which released versions do not send.
+/// lane in the header `martlet-lane`.
 ///
 /// Only a *paired* stream is used: one that was open at the same time as the stream in the other direction.
 /// Each member has then passed the checks of the other's port, such as that of its client certificate.

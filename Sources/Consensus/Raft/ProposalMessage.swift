@@ -30,7 +30,7 @@ package struct ProposalMessage: Sendable, Hashable {
   package var epoch: UInt64
   /// Increases with each request of that process.
   package var serial: UInt64
-  /// Nil in the messages of the first release.
+  /// A message without one is ignored.
   package var block: Block?
 
   package init(

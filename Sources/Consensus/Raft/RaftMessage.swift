@@ -16,7 +16,7 @@ package struct RaftMessage: Sendable {
     /// `contextRepair`.
     case appResp = 4
     /// A candidate asks for a vote; its log ends with (`index`, `logTerm`). `context` may be
-    /// `contextTransfer`. Releases up to 0.3.0 neither set nor read its `commit`. See also `hasWholeTerm`.
+    /// `contextTransfer`. See also `hasWholeTerm`.
     case vote = 5
     /// The answer to `vote`, granted unless `reject`. The voter knows (`commit`, `logTerm`) to be
     /// committed.
@@ -26,17 +26,15 @@ package struct RaftMessage: Sendable {
     /// a term than the receiver has applied.
     case snapshot = 7
     /// A leader's heartbeat with the `commit` that is safe for the receiver, and its `logTerm` if that is
-    /// known; `context` is the number of the newest read round. `index` is the sender's applied index, which releases up to
-    /// 0.6.0 neither set nor read.
+    /// known; `context` is the number of the newest read round. `index` is the sender's applied index.
     case heartbeat = 8
     /// The response to `heartbeat`, with the `context` repeated, and `index` as there. `reject` means that the sender declines
-    /// leadership; releases up to 0.2.0 ignore that.
+    /// leadership.
     case heartbeatResp = 9
     /// The leader tells the receiver to campaign at once. `context` may be `contextChosen`.
     case timeoutNow = 14
     /// A member that does not lead asks for a read index; `context` tells its requests apart. If `logTerm` equals
-    /// `term`, the sender counts towards the quorum for this request, and `commit` is its commit index. Releases up to
-    /// 0.2.0 neither set nor read these two.
+    /// `term`, the sender counts towards the quorum for this request, and `commit` is its commit index.
     case readIndex = 15
     /// The response to `readIndex`: `index`, for the same `context`. The receiver's replica sets `commit` to its commit index
     /// at the time of the request.
@@ -69,7 +67,6 @@ package struct RaftMessage: Sendable {
   }
 
   /// In a request for a vote or a pre-vote: the candidate has led `logTerm`, so no member has a later entry of that term.
-  /// Releases up to 0.3.0 neither set nor read it.
   package var hasWholeTerm: Bool {
     get { reject }
     set { reject = newValue }
@@ -86,7 +83,6 @@ package struct RaftMessage: Sendable {
   package static let contextChosen: UInt64 = 3
 
   /// The `context` of an `app` that only brings a commit index, so that the leader needs no response unless it is a rejection.
-  /// Releases up to 0.2.0 neither set nor read it.
   package static let contextCommitOnly: UInt64 = 4
 
   /// Indexes and terms above this come from no working member; such messages are refused, so that

@@ -80,7 +80,7 @@ extension RaftNode {
     }
   }
 
-  /// Throws if a read index contradicts the committed entries. In every release, it is an entry of the leader's term, and
+  /// Throws if a read index contradicts the committed entries. It is an entry of the leader's term, and
   /// not below any entry that was committed before the request.
   mutating func checkReadIndex(_ response: borrowing RaftMessage) throws(RaftError) {
     let position = LogPosition(term: response.term, index: response.index)

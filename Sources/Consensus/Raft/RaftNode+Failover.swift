@@ -69,7 +69,7 @@ extension RaftNode {
     if electionElapsed >= electionTimeout { failover = nil }
     guard let current = failover else { return }
     if role == .preCandidate {
-      // Voters that have not noticed the failure, or run release 0.2.0, ignore requests until their promise expires.
+      // Voters that have not noticed the failure ignore requests until their promise expires.
       requestVotes(.preVote, term: term.next, transfer: false)
     } else if current.waitTicks > 1 {
       failover?.waitTicks -= 1

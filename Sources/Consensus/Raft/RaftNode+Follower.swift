@@ -35,7 +35,7 @@ extension RaftNode {
 
   /// Handles a heartbeat. The answer promises nothing about the log, so it does not wait for the disk.
   mutating func stepHeartbeat(_ message: borrowing RaftMessage) throws(RaftError) {
-    // The leader sends only a commit index that this member has acknowledged. Releases up to 0.2.0 omit its term.
+    // The leader sends only a commit index that this member has acknowledged. Its term is missing if the leader has compacted that entry.
     let known = message.logTerm > .zero ? log.term(at: message.commit) : nil
     if message.commit > log.lastIndex || (known != nil && known != message.logTerm) {
       hasLostEntries = true

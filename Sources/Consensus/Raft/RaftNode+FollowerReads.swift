@@ -28,7 +28,6 @@ import MartletInjection
 // - Repair: a member that has lost its files may have forgotten a vote in a later term, and rule 4 in `REPAIR.md` needs a quorum of
 //   other members. F therefore marks the requests for which it may be counted, and marks none during a repair.
 // - Forwarding: a member that does not lead drops requests, so the sender of a request is always the member that reads.
-// - Releases up to 0.2.0 do not mark requests, and ignore the mark. Both cases take a round of heartbeats.
 //
 // No step depends on a clock. The simulator checks (b) and the index for every response (`ReadIndexFloors`).
 extension RaftNode {

@@ -280,6 +280,8 @@ extension RaftNode {
     guard electionElapsed >= campaignTimeout else { return }
     if isPromotable {
       electionElapsed = 0
+      // It may not campaign now, as with a hung disk. Its clients must still find out that it is cut off.
+      leader = .none
       campaign()
     } else if !peers.isVoter(id) || divergence != nil {
       // Such a member never campaigns, but its clients must find out that it is cut off.

@@ -5,7 +5,7 @@ import MartletMemberFiles
 package enum CopyMark: String, Sendable {
   /// Another directory acts for the member. This one does not start, and contacts no peer.
   case copy
-  /// The directory has founded a cluster of one, whose IDs a running cluster has. Releases up to 0.6.0 read it as `copy`.
+  /// The directory has founded a cluster of one, whose IDs a running cluster has.
   case founder
   /// An operator has stated that this directory replaces all others of its member.
   case moved

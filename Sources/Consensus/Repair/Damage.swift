@@ -41,7 +41,7 @@ package struct Damage: Error, Equatable, Sendable, CustomStringConvertible {
     case DataDirectoryError.identityDamaged, DataDirectoryError.identityMissing:
       self.init(.identity, "\(error)")
     case let error as DataDirectoryError where error.isDamage: self.init(.dataKey, "\(error)")
-    // A store of format 1 has no checksums, so damage shows only when a record is decoded.
+    // A record may have been damaged before it got its checksum.
     case StoreError.corrupt, MemberTableDecodeError.damaged, is DecodeError:
       self.init(.store, "a record of the store cannot be decoded: \(error)")
     default: return nil

@@ -1,4 +1,5 @@
 import Glibc
+import MartletBase
 import MartletCrypto
 import MartletFiles
 import MartletLog
@@ -52,7 +53,7 @@ extension FileLocation {
       ids = Self.values(["wwid", "serial", "device/wwid"], ofDevicesIn: "/sys/block")
     }
     let digests: [String] = ids.map { (id: String) -> String in
-      RecordFile.value(of: Array(Digest.of(Array(id.utf8), .sha256).prefix(8)))
+      Hex.encode(Digest.of(Array(id.utf8), .sha256).prefix(8))
     }
     hardware = digests.sorted().joined(separator: " ")
   }

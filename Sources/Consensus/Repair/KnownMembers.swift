@@ -18,7 +18,7 @@ package struct KnownMembers: Equatable, Sendable {
 
   package init?(_ fields: RecordFile.Fields?) {
     guard let id = fields?["member"].flatMap({ UInt64($0, radix: 16) }),
-      let bytes = RecordFile.bytes(of: fields?["members"]),
+      let bytes = fields?["members"].flatMap(Hex.decode),
       let table = try? MemberTable(decoding: bytes),
       let logLocation = fields?[RepairFiles.logLocationField]
     else { return nil }
@@ -32,7 +32,7 @@ package struct KnownMembers: Equatable, Sendable {
 
   package var fields: RecordFile.Fields {
     [
-      "member": "\(memberID)", "members": RecordFile.value(of: table.encoded()),
+      "member": "\(memberID)", "members": Hex.encode(table.encoded()),
       RepairFiles.logLocationField: logLocation,
     ]
   }

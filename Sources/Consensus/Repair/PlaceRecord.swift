@@ -1,3 +1,4 @@
+import MartletBase
 package import MartletInternalProto
 package import MartletMemberFiles
 package import MartletProto
@@ -6,7 +7,7 @@ import MartletReplica
 /// The place in which a data directory has last acted for its member: the content of `member/PLACE`.
 package struct PlaceRecord: Equatable, Sendable {
   package var incarnations: Martletpb.IncarnationTable
-  /// Nil until a directory from a restore or an earlier release has first served.
+  /// Nil until a directory without this record, such as that of a restore, has first served.
   package var location: FileLocation?
   /// The `PeerConfiguration.instance` of the last process there.
   package var instance: UInt64 = 0
@@ -22,7 +23,7 @@ package struct PlaceRecord: Equatable, Sendable {
 
   package var fields: RecordFile.Fields {
     var fields = [
-      "holders": RecordFile.value(of: incarnations.encoded()), "instance": "\(instance)",
+      "holders": Hex.encode(incarnations.encoded()), "instance": "\(instance)",
     ]
     fields["file"] = location?.file
     fields["device"] = location?.device
@@ -37,7 +38,7 @@ extension PlaceRecord {
   /// Nil if the file is missing or damaged.
   package init?(dataDirectory: String) {
     guard let fields = RepairFiles(dataDirectory: dataDirectory).place.read(),
-      let bytes = RecordFile.bytes(of: fields["holders"]),
+      let bytes = fields["holders"].flatMap(Hex.decode),
       let incarnations = try? Martletpb.IncarnationTable(decoding: bytes)
     else { return nil }
     self.init(incarnations: incarnations)

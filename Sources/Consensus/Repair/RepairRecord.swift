@@ -1,3 +1,5 @@
+import MartletBase
+import MartletConversion
 package import MartletMemberFiles
 package import MartletRaft
 import MartletReplica
@@ -104,11 +106,11 @@ extension RepairRecord {
   /// Nil if there is no repair. A damaged record means that nothing is known, and lets no file be moved.
   package init?(reading file: RecordFile, hasStagedFiles: Bool) {
     guard file.exists else { return nil }
-    let fields = file.read()
-    // In the steps `set-aside` and `discard` of releases up to 0.3.0, the files in place wait for their replacement.
+    let fields: RecordFile.Fields? = file.read().map(OldStateFiles.repair)
+    // After an unknown step, the files in place wait for their replacement.
     step =
       fields?["step"].map { Step(rawValue: $0) ?? .prepare } ?? (hasStagedFiles ? .wait : .receive)
-    state = RepairState(decoding: RecordFile.bytes(of: fields?["state"] ?? fields?["bounds"]) ?? [])
+    state = RepairState(decoding: Hex.decode(fields?["state"] ?? "") ?? [])
     label = SetAsideLabel(fields)
     if fields == nil { label.detail = "\(file.path) is damaged" }
     target = fields?["target"].flatMap { SetAsideName($0) } ?? .first
@@ -120,9 +122,7 @@ extension RepairRecord {
     fields["step"] = step.rawValue
     fields["target"] = target.description
     fields["source"] = source?.description
-    // Releases up to 0.3.0 treat every unknown step as `receive`. Without `state`, they assume the
-    // worst.
-    fields[step == .receive ? "state" : "bounds"] = RecordFile.value(of: state.encoded())
+    fields["state"] = Hex.encode(state.encoded())
     return fields
   }
 }

@@ -7,7 +7,6 @@ package struct SetAsideName: Hashable, Comparable, Sendable, LosslessStringConve
   private static let stem = DataDirectory.setAsideName
   private static let numberMax = 1 << 40
 
-  /// The only name that releases up to 0.3.0 use.
   package static let first = SetAsideName(number: 1)
 
   private init(number: Int) {

@@ -8,7 +8,7 @@ package enum SetAsideReason: String, Sendable {
   case diverged
   /// An operator has put other files in their place, or had put them back.
   case operatorRequest = "operator"
-  /// Releases up to 0.3.0 record no reason.
+  /// Their label is missing or damaged.
   case unknown
 
   /// Whether the files hold nothing that a leader lacks. Only an operator deletes the others.

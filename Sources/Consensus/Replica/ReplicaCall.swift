@@ -1,7 +1,7 @@
 package import MartletBase
 package import MartletInternalProto
 import MartletMVCC
-package import MartletMembership
+import MartletMembership
 package import MartletProto
 import MartletRaft
 
@@ -34,10 +34,6 @@ extension ReplicaCall {
   package static func respond(to request: Martletpb.HashAtIndexRequest) -> Self
   where Response == Martletpb.HashAtIndexResponse? {
     Self { $0.respond(to: request) }
-  }
-
-  package static func membersBelow(_ level: FeatureLevel) -> Self where Response == [Member] {
-    Self { $0.membersBelow(level) }
   }
 
   package static func propose(_ change: MembershipChange) -> Self where Response == RequestError? {

@@ -36,7 +36,7 @@ extension ReplicaConfiguration {
   }
 
   /// The most bytes of applied entries that a start loads from the log: all that a member with these limits keeps there.
-  /// The log has more if it was written with more memory, or by a release that ignored the limit.
+  /// The log has more if it was written with more memory.
   package func recoveredBytesMax(backupBufferBytes: Int) -> Int {
     max(catchUpBytesMax, backupBufferBytes / BackupHold.bufferFactor) + unsealedLogBytesMax
   }

@@ -30,7 +30,7 @@ package struct ReplicaConfiguration: Sendable {
   package var advancesFirstTimeout = false
 
   /// The highest feature level to which this member lets the cluster rise.
-  package var offeredLevel = FeatureLevel.initial
+  package var offeredLevel = FeatureLevel.supported
 
   /// A memtable is closed for flushing when it holds this many bytes. The store keeps the memory that
   /// its largest transaction needed, so a higher limit would cost memory permanently.

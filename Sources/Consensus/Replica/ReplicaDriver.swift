@@ -37,7 +37,6 @@ package final class ReplicaDriver {
   }
 
   private func carryOut(_ output: ReplicaOutput, _ effects: some ReplicaEffects) {
-    if let level = output.requiredLevel { effects.require(level) }
     // Messages leave before the write, so that the followers' disks work at the same time as this one's.
     if !output.messages.isEmpty { effects.send(output.messages) }
     for write in output.writes { effects.log(.write(write)) }
@@ -154,8 +153,6 @@ package enum FlushError: Error {
 
 /// The effects of a turn, in the order of the calls. None of them may wait for a disk: an event loop can run the turn.
 package protocol ReplicaEffects {
-  /// See `ReplicaOutput.requiredLevel`.
-  func require(_ level: FeatureLevel)
   func send(_ messages: [RaftMessage])
   /// Delivers the events of applied entries to watches. The answers to the same entries follow.
   func deliver(_ events: EventBlock)

@@ -46,13 +46,13 @@ extension ReplicaMachine {
     updateLeaseLeadership()
     reviewRenewalProbe()
     raiseLevelIfDue()
+    raiseRevisionIfDue()
     publishIfDue()
     // A membership change that waited for the previous one can be proposed now.
     proposeHeld()
     compactIfDue(into: &output)
     if raft.hasReady { _ = takeReady(into: &output) }
     if !forwarder.outgoing.isEmpty { output.messages += exchange(&forwarder.outgoing, with: []) }
-    output.requiredLevel = levels.takeUnreported(cluster: tables.featureLevel)
     assertInvariants()
   }
 
@@ -133,10 +133,7 @@ extension ReplicaMachine {
       mark.replacesLog = true
       batch.append(snapshot: mark)
     }
-    for entry in ready.entriesToAppend {
-      levels.note(entry)
-      Self.append(entry, to: batch)
-    }
+    for entry in ready.entriesToAppend { Self.append(entry, to: batch) }
     return batch
   }
 
@@ -203,8 +200,6 @@ extension ReplicaMachine {
   package func takeMessagesDuringApply(withKeepAlives: Bool) -> [RaftMessage] {
     guard neededRepair == nil else { return [] }
     let keepAlives = withKeepAlives ? raft.keepAlives : []
-    // Only entries have to wait until peers of a lower feature level are cut off.
-    guard !levels.hasUnreported(cluster: tables.featureLevel) else { return keepAlives }
     defer { messagesBeforeApply.removeAll { $0.kind == .app } }
     return messagesBeforeApply.filter { $0.kind == .app } + keepAlives
   }

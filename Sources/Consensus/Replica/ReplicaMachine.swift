@@ -64,6 +64,8 @@ package final class ReplicaMachine {
 
   var leaseMaintenance: LeaseMaintenance
   var levels: LevelNegotiation
+  /// The last term in which this member has proposed to raise the revision of a restored cluster.
+  var raiseTerm: Term = .zero
   var upkeep: MembershipUpkeep
   var repairs: RepairProgress
   /// The commit index at the start if this member is the only voter there, as after a forced recovery; otherwise zero.
@@ -130,7 +132,6 @@ package final class ReplicaMachine {
     } else if let repair = raft.repairStatus {
       status.condition = .repairing(repair)
     }
-    for entry in restored.entries { levels.note(entry) }
     if confState.voters == [configuration.memberID] { raft.campaign() }
   }
 

@@ -23,10 +23,6 @@ package struct ReplicaOutput {
     package var mark: LogMark
   }
 
-  /// A higher feature level than before is in the store or in `writes`. Before anything else is sent or written, peers
-  /// that do not support it must be cut off, and the data directory must be closed to such releases.
-  package var requiredLevel: FeatureLevel?
-
   package var writes: [Write] = []
 
   /// Messages to peers that may leave now.

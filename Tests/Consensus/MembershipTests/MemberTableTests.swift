@@ -167,6 +167,37 @@ struct MemberTableEncodingTests {
     )
   }
 
+  @Test("a table with every field has the bytes that released versions store")
+  func storedBytes() throws {
+    var table = MemberTable(clusterID: ClusterID(.max - 1))
+    try table.add(
+      Member(
+        id: MemberID(.max),
+        name: "h\u{f6}",
+        peerURLs: ["http://a:1", "http://a:2"],
+        clientURLs: ["c:1", ""]
+      )
+    )
+    try table.add(
+      Member(
+        id: MemberID(300),
+        peerURLs: ["http://b:1"],
+        isLearner: true,
+        isReadReplica: true,
+        reservedName: "r"
+      )
+    )
+    for id in [9, 1 << 40] as [UInt64] { table.noteRemoved(MemberID(id)) }
+    table.setClusterVersion("3.7.0")
+    let stored = """
+      08feffffffffffffffff01121608ac021a0a687474703a2f2f623a31280130013a0172122f08ffffffffffff\
+      ffffff01120368c3b61a0a687474703a2f2f613a311a0a687474703a2f2f613a322203633a31220018091880\
+      80808080202a05332e372e307801
+      """
+    #expect(Hex.encode(table.encoded()) == stored)
+    #expect(try MemberTable(decoding: try #require(Hex.decode(stored))) == table)
+  }
+
   @Test("cut short anywhere, or with a bit turned, it throws or is a table; it never traps")
   func damage() throws {
     let bytes = try sample().encoded()

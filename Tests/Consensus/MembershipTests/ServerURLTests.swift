@@ -12,6 +12,8 @@ struct ServerURLTests {
       ("http://[::1]:2379", "http://[::1]:2379", "::1", 2379),
       ("http://:2379", "http://:2379", "", 2379),
       ("unix:///run/martlet.sock", "unix:///run/martlet.sock", "/run/martlet.sock", 0),
+      ("unix://m1:peer", "unix://m1:peer", "m1:peer", 0),
+      ("http://[fd00::{n}]:1", "http://[fd00::{n}]:1", "fd00::{n}", 1),
       ("unixs://host:1", "unixs://host:1", "host:1", 0),
     ]
   )

@@ -35,7 +35,7 @@ struct ClockDriftTests {
     #expect(drift.isHigh == isHigh)
   }
 
-  @Test("members of the first releases tell no time, and others may tell any")
+  @Test("a peer may tell no time, or any")
   func otherPeers() throws {
     #expect(ClockDrift(of: 0, received: 5, roundTripNanoseconds: 1) == nil)
     for clock in [Int64.min, .max] {

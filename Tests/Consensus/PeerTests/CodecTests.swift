@@ -141,7 +141,7 @@ import Testing
     #expect(wire.entries.first?.data == [1, 2, 3] && wire.entries.first?.index == 10)
   }
 
-  /// Released versions read these fields, so the layout cannot change.
+  /// Other releases read these fields, so the layout cannot change.
   @Test func proposalsKeepTheReleasedLayout() throws {
     let contents: [ProposalMessage.Content] = [
       .request, .accepted(lastIndex: LogIndex(9)), .refused(reason: 4, handles: [0x0102]),

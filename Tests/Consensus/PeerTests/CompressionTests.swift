@@ -14,11 +14,7 @@ struct PeerCompressionTests {
   private let start = NIODeadline.uptimeNanoseconds(1_000_000_000_000)
   private let text = Array(String(repeating: "apiVersion: v1\n", count: 1000).utf8)
 
-  private func policy(_ level: FeatureLevel = .supported) -> CompressionPolicy {
-    var policy = CompressionPolicy(CompressionPolicy.Thresholds())
-    policy.peerLevel = level
-    return policy
-  }
+  private func policy() -> CompressionPolicy { CompressionPolicy(CompressionPolicy.Thresholds()) }
 
   /// The policy after a second in which `bytes` were sent every 10 ms, each time followed by a backlog of `wait`.
   private func policy(sending bytes: Int, wait: TimeAmount) -> CompressionPolicy {
@@ -32,14 +28,12 @@ struct PeerCompressionTests {
     return policy
   }
 
-  @Test func aDistantPeerGetsCompressedDataIfItsLevelAllows() {
-    var new = policy()
-    var old = policy(.rangeCompactions)
-    new.roundTrip = .microseconds(100)
-    #expect(!new.compresses(at: start))
-    new.roundTrip = .milliseconds(1)
-    old.roundTrip = .milliseconds(1)
-    #expect(new.compresses(at: start) && !old.compresses(at: start))
+  @Test func aDistantPeerGetsCompressedData() {
+    var policy = policy()
+    policy.roundTrip = .microseconds(100)
+    #expect(!policy.compresses(at: start))
+    policy.roundTrip = .milliseconds(1)
+    #expect(policy.compresses(at: start))
   }
 
   @Test func aLinkIsSlowIfItIsBackedUpAtALowRate() {

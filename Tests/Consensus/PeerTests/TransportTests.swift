@@ -260,13 +260,15 @@ struct LyingPeerTests {
     from: UInt64 = 2,
     to: UInt64 = 1,
     cluster: UInt64 = 0xC1,
-    version: String = "1"
+    version: String = "1",
+    level: String = "8"
   ) -> CallOptions {
     CallOptions(
       timeout: .seconds(20),
       metadata: [
         ("martlet-cluster", String(cluster, radix: 16)), ("martlet-from", String(from, radix: 16)),
         ("martlet-to", String(to, radix: 16)), ("martlet-protocol", version),
+        ("martlet-level", level),
       ]
     )
   }
@@ -312,6 +314,7 @@ struct LyingPeerTests {
       (Self.options(from: 1), .failedPrecondition),
       (Self.options(from: 0), .invalidArgument),
       (Self.options(version: "2"), .failedPrecondition),
+      (Self.options(level: "7"), .failedPrecondition),
     ]
     for (options, code) in refused {
       let status = try await Self.end(peer, options, nil)

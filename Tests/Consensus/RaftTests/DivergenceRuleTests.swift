@@ -2,7 +2,7 @@ import MartletBase
 import MartletRaft
 import Testing
 
-/// Member 1 has committed five entries, of terms 1, 1, 2, 2, 2. The messages have only fields that 0.3.0 sets too.
+/// Member 1 has committed five entries, of terms 1, 1, 2, 2, 2.
 @Suite struct DivergenceRuleTests {
   private func follower(compactedThrough index: UInt64 = 0) throws -> RaftNode {
     var node = try makeNode(terms: [1, 1, 2, 2, 2], commit: 5)

@@ -131,14 +131,14 @@ private final class Folder {
     #expect(Files.exists(other))
   }
 
-  @Test(arguments: ["set-aside", "discard"])
-  func aRecordOfAnEarlierReleaseWaitsForAnOffer(step: String) throws {
+  @Test(arguments: [("set-aside", "state"), ("discard", "state"), ("wait", "bounds")])
+  func aRecordOfAnEarlierReleaseWaitsForAnOffer(step: String, field: String) throws {
     let folder = try Folder()
     try folder.fill(".", with: "old")
     let state = try #require(
-      RepairRecord(Self.damaged, Folder.state, interrupting: nil).fields["bounds"]
+      RepairRecord(Self.damaged, Folder.state, interrupting: nil).fields["state"]
     )
-    try folder.steps.files.record.write(["step": step, "state": state, "damage": "a bad page"])
+    try folder.steps.files.record.write(["step": step, field: state, "damage": "a bad page"])
     let record = try #require(try folder.steps.complete())
     #expect(record.step == .wait && record.state == Folder.state)
     #expect(try folder.word(in: ".") == "old")

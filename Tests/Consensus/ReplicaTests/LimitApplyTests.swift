@@ -23,10 +23,7 @@ struct LimitApplyTests {
   }
 
   @Test func invalidChangesAreRefused() throws {
-    let old = try DirectMember(tables: { $0.featureLevel = .changeStream })
-    old.lead()
-    #expect(Self.set(Self.limit, at: old) == .featureLevelTooLow)
-    let member = try DirectMember(tables: { $0.featureLevel = .limits })
+    let member = try DirectMember()
     member.lead()
     #expect(Self.set(nil, at: member) == .invalidLimit)
     #expect(Self.set(.init(name: [1], rate: 1), at: member) == .invalidLimit)
@@ -35,7 +32,7 @@ struct LimitApplyTests {
   }
 
   @Test func revokingALeaseFreesSpace() throws {
-    let member = try DirectMember(tables: { $0.featureLevel = .limits })
+    let member = try DirectMember()
     member.lead()
     let leased = Etcdserverpb.PutRequest(key: Array("a1".utf8), value: [1], lease: .max)
     let other = Etcdserverpb.PutRequest(key: Array("a2".utf8))

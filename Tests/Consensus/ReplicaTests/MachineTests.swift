@@ -142,7 +142,7 @@ struct MachineTests {
     member.lead()
     #expect(member.machine.members[DirectMember.id]?.name == "m")
     #expect(member.machine.members[DirectMember.id]?.clientURLs == ["http://localhost:2379"])
-    #expect(member.machine.tables.version == 1)
+    #expect(member.machine.tables.version == 2, "the level and the attributes")
     let applied = member.machine.status.applied
     for _ in 0..<50 {
       member.machine.tick()

@@ -19,9 +19,8 @@ struct MemberRoleTests {
   }
 
   private static func clusterWithRoles() throws -> (DirectCluster, leader: DirectCluster.Node) {
-    let cluster = try DirectCluster { $0.offeredLevel = .supported }
+    let cluster = try DirectCluster()
     let leader = try cluster.elect()
-    for id in cluster.ids { leader.machine.peer(id, offers: .supported) }
     cluster.pass(ticks: 3)
     return (cluster, leader)
   }
@@ -38,13 +37,6 @@ struct MemberRoleTests {
     node.propose(batch.take(), call: call, isMembership: true)
     cluster.pass(ticks: 3)
     return try #require(node.answers.first { $0.call == call }).error
-  }
-
-  @Test func aNamedMemberNeedsTheFeatureLevel() throws {
-    let cluster = try DirectCluster()
-    let leader = try cluster.elect()
-    #expect(try Self.outcome(of: Self.named("r", 7), at: leader, cluster) == .featureLevelTooLow)
-    #expect(leader.machine.members.members.count == 3)
   }
 
   @Test func aNameIsGivenOnlyOnce() throws {

@@ -173,12 +173,25 @@ struct MembershipTests {
     }
   }
 
+  /// Logs have these bytes.
+  @Test func theEncodingOfAChangeIsFixed() {
+    let promotion = MembershipChange(.promote, MemberID(9), learnersMax: 1)
+    #expect(promotion.confChange.context.array == [0xC0, 0x7D, 1, 0xC8, 0x7D, 9, 0xEA, 0x7D, 0])
+    let update = MembershipChange(.update(peerURLs: ["u"]), MemberID(7))
+    #expect(update.confChange.context.array == [0xC8, 0x7D, 7, 0xE2, 0x7D, 3, 0x12, 1, 0x75])
+  }
+
   /// A configuration change is ignored unless its context describes the same change of the
   /// membership.
   @Test func aConfigurationEntryOfNobodysMakingChangesNothing() throws {
     let member = try Self.leading()
     let before = member.machine.members
-    let request = ProposalMessage(.request, term: .zero)
+    let request = ProposalMessage(
+      .request,
+      term: member.machine.status.term,
+      serial: 1,
+      block: .init(loop: 0, sequence: 1)
+    )
     var message = RaftMessage(request, from: MemberID(3), to: DirectMember.id)
     message.entries = [
       Entry(

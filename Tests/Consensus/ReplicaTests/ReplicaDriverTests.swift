@@ -23,7 +23,6 @@ struct ReplicaDriverTests {
     func noteAutoCompaction(_ completion: CompactionPolicy.Completion) {}
     func noteInstalled(_ mark: LogMark) {}
     func noteFailure(_ failure: ReplicaFailure) {}
-    func require(_ level: FeatureLevel) {}
     func noteRepairFinished() {}
     func noteCorruption(_ corruption: ReplicaOutput.Corruption) {}
     func answerReads(ready: [UInt64], lost: [UInt64]) {}

@@ -17,8 +17,8 @@ struct SettingApplyTests {
     return member.answers.last?.error
   }
 
-  private static func leader(_ level: FeatureLevel = .safeguards) throws -> DirectMember {
-    let member = try DirectMember(tables: { $0.featureLevel = level })
+  private static func leader() throws -> DirectMember {
+    let member = try DirectMember()
     member.lead()
     return member
   }

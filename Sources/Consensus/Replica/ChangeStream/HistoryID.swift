@@ -36,8 +36,7 @@ package struct HistoryID: Hashable, Comparable, Sendable, CustomStringConvertibl
 
   /// `history-` and 16 hexadecimal digits.
   package var description: String {
-    let digits = String(rawValue, radix: 16)
-    return Self.prefix + String(repeating: "0", count: 16 - digits.count) + digits
+    Self.prefix + Hex.encode(rawValue)
   }
 
   package static func random() -> HistoryID {

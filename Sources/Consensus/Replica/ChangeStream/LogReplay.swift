@@ -57,7 +57,7 @@ package final class LogReplay {
     )
   }
 
-  private init(_ store: Store, _ tables: ReplicatedTables, at mark: LogMark) throws {
+  init(_ store: Store, _ tables: ReplicatedTables, at mark: LogMark) throws {
     self.store = store
     var restored = RestoredState(confState: mark.confState, applied: mark.index)
     restored.snapshotIndex = mark.index
@@ -114,6 +114,22 @@ package final class LogReplay {
     case .revision(let revision): store.appliedRevision < revision
     case .time(let time): entry.stamp <= time
     }
+  }
+
+  /// Applies the rest of a member's log, and writes the result. It includes the entries that the member does not know to be committed,
+  /// because they may have been acknowledged. `beforeFlush` may throw to cancel.
+  package func applyAndFlush(_ log: RestoredState, beforeFlush: () throws -> Void) throws {
+    func flush() throws {
+      try beforeFlush()
+      guard let job = seal() else { return }
+      try job.run()
+      store.finish(job)
+    }
+    for entry in log.entries where entry.index > log.applied {
+      _ = try apply([entry], until: .index(entry.index))
+      if needsFlush { try flush() }
+    }
+    try flush()
   }
 
   /// Closes the memtable; nil if there is nothing to write. The job of the previous call must have finished.

@@ -11,7 +11,6 @@ package struct UploadView: Sendable {
   package let position: StreamPosition
   package let level: FeatureLevel
   package let heldBytes: Int
-  package let hasUnfencedPeer: Bool
   package let settingsVersion: UInt64
   package let hasOneVoter: Bool
   package let record: Martletpb.BackupRecord?
@@ -19,14 +18,13 @@ package struct UploadView: Sendable {
   fileprivate init(_ machine: ReplicaMachine) {
     history = machine.tables.history
     level = machine.tables.featureLevel
-    isEnabled = machine.isFitForBackup && level >= .changeStream
+    isEnabled = machine.isFitForBackup
     isLeader = machine.isEstablishedLeader
     position = machine.position
     heldBytes = machine.backupHeldBytes
     settingsVersion = machine.tables.settings.version
     hasOneVoter = machine.confState.voters.count == 1
     record = machine.tables.backup
-    hasUnfencedPeer = machine.hasConnectedPeer(below: .safeguards)
   }
 }
 
@@ -120,10 +118,10 @@ extension ReplicaCall {
   }
 }
 
-extension ReplicaCall where Response == (level: FeatureLevel, suspectIndex: LogIndex) {
-  /// The state of a standby's primary, as far as the standby has applied it.
-  package static func primaryState() -> Self {
-    Self { ($0.tables.featureLevel, LogIndex($0.tables.backup?.suspectIndex ?? 0)) }
+extension ReplicaCall where Response == LogIndex {
+  /// The last entry that has raised a CORRUPT alarm at a standby's primary, as far as the standby has applied its log.
+  package static func suspectIndex() -> Self {
+    Self { LogIndex($0.tables.backup?.suspectIndex ?? 0) }
   }
 }
 

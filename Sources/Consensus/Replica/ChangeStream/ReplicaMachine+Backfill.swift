@@ -12,7 +12,7 @@ extension ReplicaMachine {
   /// entries, or cannot request them.
   package func beginBackfill(wanted: LogIndex, needed: LogIndex) -> LogBackfill? {
     let end = raft.firstIndex - 1
-    guard needed < end, tables.featureLevel >= .safeguards, let hold = retention.backup else {
+    guard needed < end, let hold = retention.backup else {
       return nil
     }
     return LogBackfill(

@@ -58,9 +58,9 @@ extension ReplicaMachine {
     return end <= after + entriesMax
   }
 
-  /// Whether the data may be backed up: it is not suspected of corruption, and not being repaired.
+  /// Whether the data may be backed up: it is at the minimum level, not suspected of corruption, and not being repaired.
   package var isFitForBackup: Bool {
-    !isBroken && !status.isCorrupt && neededRepair == nil && tables.isComparable
+    acceptsRequests && !isBroken && !status.isCorrupt && neededRepair == nil && tables.isComparable
       && !alarms.contains(AlarmTable.Alarm(.none, .corrupt)) && !isCorrupt
   }
 

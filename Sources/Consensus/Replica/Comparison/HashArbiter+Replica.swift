@@ -11,7 +11,6 @@ extension HashArbiter.Cluster {
     learners = tables.members.members.filter(\.isLearner).map(\.id)
     alarms = tables.alarms.list(.corrupt).map(\.memberID)
     recorded = tables.mismatch
-    level = tables.featureLevel
     self.isLeader = isLeader
   }
 }

@@ -24,7 +24,6 @@ package struct HashArbiter: Sendable {
     package var alarms: [MemberID] = []
     /// See `ReplicatedTables.mismatch`.
     package var recorded: Etcdserverpb.CorruptionReport?
-    package var level = FeatureLevel.supported
     package var isLeader = true
 
     package init(voters: [MemberID]) {
@@ -241,13 +240,13 @@ package struct HashArbiter: Sendable {
   }
 
   /// The alarm makes the member repair itself, but it also blocks everybody's writes. The next entry therefore disarms it,
-  /// unless the member might be of a release that cannot repair itself.
+  /// unless the member is the only voter, which has no peer to repair itself from.
   private static func outvote(
     _ member: MemberID,
     _ report: Etcdserverpb.CorruptionReport,
     _ cluster: Cluster
   ) -> [Action] {
-    let repairsItself = cluster.level >= .checkedRecords && cluster.voters != [member]
+    let repairsItself = cluster.voters != [member]
     return [.raise(member, report)] + (repairsItself ? [.disarm(member)] : [])
   }
 

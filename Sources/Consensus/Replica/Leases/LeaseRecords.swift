@@ -15,7 +15,6 @@ package import MartletStorage
 
 extension LeaseRegistry {
   package static let keyPrefix = "lease."
-  private static let keyDigits = 16
 
   /// The records of the leases that changed since the last call. Apply thread.
   func takeMetadata() -> MetadataChanges {
@@ -28,8 +27,7 @@ extension LeaseRegistry {
 
   /// The metadata key of the lease that the entry `grantedAt` granted.
   package static func metadataKey(_ grantedAt: LogIndex) -> String {
-    let number = String(grantedAt.rawValue, radix: 16)
-    return keyPrefix + String(repeating: "0", count: keyDigits - number.count) + number
+    keyPrefix + Hex.encode(grantedAt.rawValue)
   }
 
   /// Adds the leases that `storage` holds. To be called before the store is opened, which attaches the

@@ -4,17 +4,11 @@ package import MartletMembership
 import MartletProto
 package import MartletRaft
 
-/// A requested change of the membership, as the log carries it: in the context of a configuration
-/// entry.
-///
-/// The bytes are laid out like an `InternalRaftRequest`: field 1 is the handle of the call that waits,
-/// field 100 the header with the proposer's epoch. Field 2008 is the most learners that the proposer
-/// allows, 2009 the member's ID, and one of 2010 to 2014 the request, which is empty if it needs
-/// nothing but the ID. The ID of a member that is added was computed by the proposer.
+/// A requested change of the membership. The log carries it as a `MembershipChangeRequest` in the context of a configuration entry.
 package struct MembershipChange: Sendable, Hashable {
   package enum Kind: Sendable, Hashable {
     case add(peerURLs: [String], isLearner: Bool)
-    /// Adds a learner and reserves its name. Needs `FeatureLevel.memberRoles`; `learnersMax` does not apply.
+    /// Adds a learner and reserves its name. `learnersMax` does not apply.
     case addNamed(name: String, peerURLs: [String], isReadReplica: Bool)
     case remove
     case update(peerURLs: [String])
@@ -33,80 +27,46 @@ package struct MembershipChange: Sendable, Hashable {
     self.learnersMax = learnersMax
   }
 
-  private enum Field {
-    static let learnersMax = 2008
-    static let memberID = 2009
-    static let add = 2010
-    static let remove = 2011
-    static let update = 2012
-    static let promote = 2013
-    static let addNamed = 2014
-  }
-
   // MARK: Bytes
 
   /// Appends all but handle and header.
   func encode(into writer: inout ByteWriter) {
-    if learnersMax != .max { writer.append(field: Field.learnersMax, varint: Int64(learnersMax)) }
-    writer.append(field: Field.memberID, varint: memberID.rawValue)
-    let start = writer.count
+    var message = Etcdserverpb.MembershipChangeRequest()
+    message.learnersMax = learnersMax == .max ? 0 : UInt64(learnersMax)
+    message.memberID = memberID.rawValue
     switch kind {
     case .add(let peerURLs, let isLearner):
-      Etcdserverpb.MemberAddRequest(peerURLs: peerURLs, isLearner: isLearner).encode(into: &writer)
-      writer.closeField(Field.add, since: start)
+      message.request = .add(.init(peerURLs: peerURLs, isLearner: isLearner))
     case .addNamed(let name, let peerURLs, let isReadReplica):
-      Membershippb.RaftAttributes(
-        peerURLs: peerURLs,
-        isReadReplica: isReadReplica,
-        reservedName: name
-      ).encode(into: &writer)
-      writer.closeField(Field.addNamed, since: start)
-    case .remove:
-      writer.closeField(Field.remove, since: start)
-    case .update(let peerURLs):
-      Etcdserverpb.MemberUpdateRequest(peerURLs: peerURLs).encode(into: &writer)
-      writer.closeField(Field.update, since: start)
-    case .promote:
-      writer.closeField(Field.promote, since: start)
+      message.request =
+        .addNamed(.init(peerURLs: peerURLs, isReadReplica: isReadReplica, reservedName: name))
+    case .remove: message.request = .remove(.init())
+    case .update(let peerURLs): message.request = .update(.init(peerURLs: peerURLs))
+    case .promote: message.request = .promote(.init())
     }
+    message.encode(into: &writer)
   }
 
   /// Reads the context of a configuration entry; nil when it holds no change that this build knows.
   package init?(_ context: UnsafeRawBufferPointer) {
-    var memberID = MemberID.none
-    var kind: Kind?
-    var learnersMax = Int.max
-    var scanner = WireScanner(context)
-    while let field = try? scanner.next() {
-      switch (field.number, field.value) {
-      case (Field.learnersMax, .varint(let count)): learnersMax = Int(clamping: count)
-      case (Field.memberID, .varint(let id)): memberID = MemberID(id)
-      case (let number, .content(let content)): kind = Self.kind(number, content) ?? kind
-      default: break
+    guard let message = try? Etcdserverpb.MembershipChangeRequest(decoding: context),
+      let request = message.request, message.memberID != 0
+    else { return nil }
+    let kind: Kind =
+      switch request {
+      case .add(let added): .add(peerURLs: added.peerURLs, isLearner: added.isLearner)
+      case .addNamed(let added):
+        .addNamed(
+          name: added.reservedName,
+          peerURLs: added.peerURLs,
+          isReadReplica: added.isReadReplica
+        )
+      case .remove: .remove
+      case .update(let updated): .update(peerURLs: updated.peerURLs)
+      case .promote: .promote
       }
-    }
-    guard let kind, memberID != .none else { return nil }
-    self.init(kind, memberID, learnersMax: learnersMax)
-  }
-
-  private static func kind(_ field: Int, _ content: UnsafeRawBufferPointer) -> Kind? {
-    switch field {
-    case Field.add:
-      (try? Etcdserverpb.MemberAddRequest(decoding: content)).map {
-        .add(peerURLs: $0.peerURLs, isLearner: $0.isLearner)
-      }
-    case Field.addNamed:
-      (try? Membershippb.RaftAttributes(decoding: content)).map {
-        .addNamed(name: $0.reservedName, peerURLs: $0.peerURLs, isReadReplica: $0.isReadReplica)
-      }
-    case Field.remove: .remove
-    case Field.update:
-      (try? Etcdserverpb.MemberUpdateRequest(decoding: content)).map {
-        .update(peerURLs: $0.peerURLs)
-      }
-    case Field.promote: .promote
-    default: nil
-    }
+    let learnersMax: Int = message.learnersMax == 0 ? .max : Int(clamping: message.learnersMax)
+    self.init(kind, MemberID(message.memberID), learnersMax: learnersMax)
   }
 
   // MARK: Effect

@@ -49,7 +49,6 @@ extension ReplicaMachine {
   /// The reason why this member can neither propose nor forward a change; nil if it can.
   func objection(to change: MembershipChange) -> RequestError? {
     if case .addNamed(let name, _, _) = change.kind {
-      guard tables.featureLevel >= .memberRoles else { return .featureLevelTooLow }
       return Member.isValidName(name) ? nil : .badMemberName
     }
     guard change.kind == .promote else { return nil }

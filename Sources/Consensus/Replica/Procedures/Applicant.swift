@@ -51,7 +51,7 @@ package struct Applicant: Sendable {
   }
 
   /// Adds the learner in place of `earlier`, the result of `earlierAttempt` after a linearizable read. Returns false if another
-  /// call has added it. The cluster must be at `FeatureLevel.memberRoles`.
+  /// call has added it.
   @discardableResult
   package func admit(
     replacing earlier: MemberID?,

@@ -79,7 +79,7 @@ struct ProposalForwarder {
     self.heldBytesMax = heldBytesMax
     self.memberID = memberID
     self.epoch = epoch
-    serials = ProposalSerials(epoch: epoch)
+    serials = ProposalSerials()
   }
 
   // MARK: Waiting

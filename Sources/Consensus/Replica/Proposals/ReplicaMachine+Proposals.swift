@@ -52,6 +52,8 @@ extension ReplicaMachine {
       } else if flushes.isStoreFull, isAlone, hasFullBacklog {
         // The proposals would be logged, but not applied before there is space.
         refuse(first, .diskFull)
+      } else if raft.leader != .none, !acceptsRequests {
+        return
       } else if raft.role == .leader {
         do throws(ProposeError) {
           if let change = first.change {
@@ -60,7 +62,7 @@ extension ReplicaMachine {
             try proposeWithTime(first.requests)
           }
           forwarder.noteProposed(first, in: raft.term)
-          if let origin = first.origin { accept(origin) }
+          if let origin = first.origin { respond(to: origin, .accepted(lastIndex: raft.lastIndex)) }
         } catch .transferring, .configurationPending {
           // Only one membership change may be pending. The next one blocks all later proposals.
           return
@@ -115,7 +117,8 @@ extension ReplicaMachine {
     var batch = ProposalBatch(epoch: configuration.epoch, capacity: request.count + 64)
     request.withUnsafeBytes { batch.append(operation, handle: .none, request: $0) }
     let requests = ProposalBatch.requests(in: batch.take())
-    if raft.role == .leader { return (try? proposeWithTime(requests)) != nil }
+    if raft.role == .leader { return acceptsRequests && (try? proposeWithTime(requests)) != nil }
+    // These operations exist at every level. A member under repair needs them before it knows the cluster's.
     guard raft.leader != .none else { return false }
     forward(requests.map { .normal($0) })
     return true
@@ -123,7 +126,7 @@ extension ReplicaMachine {
 
   /// Proposes requests as the leader. `requests` must not be empty.
   private func proposeWithTime(_ requests: [SharedBytes]) throws(ProposeError) {
-    guard tables.featureLevel >= .changeStream, stamper.isDue(wallClock, in: raft.term) else {
+    guard stamper.isDue(wallClock, in: raft.term) else {
       try raft.propose(requests)
       return
     }
@@ -160,17 +163,12 @@ extension ReplicaMachine {
   /// Handles the proposals that a peer has forwarded, or the leader's response to this member's own.
   func receiveProposals(_ message: RaftMessage) {
     guard message.to == configuration.memberID, message.from != configuration.memberID,
-      let proposal = message.proposal
+      let proposal = message.proposal, let block = proposal.block
     else { return }
-    // A member of the first release sends its own proposals without a term, and expects no response.
-    if proposal.content == .request, proposal.block == nil, proposal.term == .zero {
-      return take(message.entries, from: nil)
-    }
     // A proposal of another term is settled by the first entry of a later one.
     guard proposal.term == raft.term else { return }
-    let name = proposal.block.map { ProposalBlockName($0) }
-    let isOwn =
-      name == nil ? forwarder.serials.isOwn(proposal) : proposal.epoch == configuration.epoch
+    let name = ProposalBlockName(block)
+    let isOwn: Bool = proposal.epoch == configuration.epoch
     switch proposal.content {
     case .request:
       guard
@@ -180,18 +178,17 @@ extension ReplicaMachine {
       take(message.entries, from: ForwardedRequest(sender: message.from, message: proposal))
     case .accepted(let lastIndex):
       let awaited: LogIndex = InjectedBug.lossReportedEarly.isOn ? .zero : lastIndex
-      if isOwn, let name { forwarder.sent.noteAccepted(name, lastIndex: awaited) }
+      if isOwn { forwarder.sent.noteAccepted(name, lastIndex: awaited) }
     case .refused(let reason, let handles):
-      guard isOwn, let error = UInt8(exactly: reason).flatMap(RequestError.init(rawValue:)) else {
-        return
-      }
-      if let name, !forwarder.sent.noteRefused(name) { return }
+      guard isOwn, let error = UInt8(exactly: reason).flatMap(RequestError.init(rawValue:)),
+        forwarder.sent.noteRefused(name)
+      else { return }
       refuse(handles.map { RequestHandle(rawValue: $0) }, error)
     }
   }
 
   /// Proposes another member's block: one change of the membership, or any number of operations.
-  private func take(_ entries: [Entry], from origin: ForwardedRequest?) {
+  private func take(_ entries: [Entry], from origin: ForwardedRequest) {
     guard raft.role == .leader else { return }
     if case .configuration(let change) = entries.first?.payload {
       guard entries.count == 1, let asked = MembershipChange(change) else { return }
@@ -206,12 +203,7 @@ extension ReplicaMachine {
       block.requests.append(request)
       block.byteCount += entry.size
     }
-    propose(block, isUrgent: origin == nil || entries.isEmpty)
-  }
-
-  private func accept(_ request: ForwardedRequest) {
-    guard request.message.block != nil else { return }
-    respond(to: request, .accepted(lastIndex: raft.lastIndex))
+    propose(block, isUrgent: entries.isEmpty)
   }
 
   private func respond(to request: ForwardedRequest, _ content: ProposalMessage.Content) {

@@ -70,7 +70,7 @@ package enum RequestError: UInt8, Error, CaseIterable, Sendable {
   case memberNameExists
   case badMemberName
   case readReplicaNotPromotable
-  /// The request needs a feature level that the cluster has not reached.
+  /// The entry's operation needs a higher feature level than the log had reached.
   case featureLevelTooLow
   /// The request is over the limit of a prefix or a user.
   case limitExceeded
@@ -79,6 +79,7 @@ package enum RequestError: UInt8, Error, CaseIterable, Sendable {
   case invalidSetting
   /// The member does not keep up, so the client should repeat the request at another.
   case lagging
+  case invalidCompare
 }
 
 extension RequestError {
@@ -91,6 +92,7 @@ extension RequestError {
     case .leaseNotFound: self = .leaseNotFound
     case .tooManyOperations: self = .tooManyOperations
     case .duplicateKey: self = .duplicateKey
+    case .invalidCompare: self = .invalidCompare
     case .invalidSortOption: self = .invalidSortOption
     case .compacted: self = .compacted
     case .futureRevision: self = .futureRevision

@@ -40,8 +40,8 @@ extension Martletpb.IncarnationTable {
   package static let unknownLineage: UInt64 = 0
   package static let originalLineage: UInt64 = 1
 
-  /// Stands for a peer of a release that sends no table.
-  package static let earlierRelease = Self(lineage: originalLineage)
+  /// The table of a member that keeps none, such as a pod or a standby.
+  package static let original = Self(lineage: originalLineage)
 
   /// The lineage, with an unknown one taken for the original.
   package var presumedLineage: UInt64 { max(lineage, Self.originalLineage) }

@@ -19,7 +19,7 @@ package struct RecoveredMember<Files: FileSystem> {
   package let metadata: StoredMetadata
   /// The state that Raft starts from.
   package var restored: RestoredState
-  private let leases: LeaseRegistry
+  let leases: LeaseRegistry
 
   /// Puts together what `SegmentedLog.open` returned and what is in the store's file, `base`. A member without data
   /// starts from `origin`. That is stored only now, when the log exists, so that a log that is lost later is noticed.

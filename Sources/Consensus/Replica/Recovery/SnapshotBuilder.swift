@@ -62,9 +62,6 @@ package final class SnapshotBuilder {
     storage = TieredStorage(over: base)
   }
 
-  /// The cluster's level according to the snapshot; nil until all metadata has arrived.
-  package var featureLevel: FeatureLevel? { head?.tables.featureLevel }
-
   /// Takes the next record: metadata comes before revisions, and keys ascend.
   package func take(_ record: StoreRecord) throws(Failure) {
     try converting {

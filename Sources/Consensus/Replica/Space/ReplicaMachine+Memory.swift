@@ -47,10 +47,9 @@ extension ReplicaMachine {
   private var peerBytesMax: Int {
     var least: Int = .max
     for member in tables.members.members where !member.isLearner {
-      guard let peer = space.peers[member.id], peer.rejectsGrowth,
-        peer.allowance.canHold(space.memory.bytesUsed)
+      guard let peer = space.peers[member.id], peer.canHold(space.memory.bytesUsed)
       else { continue }
-      least = min(least, peer.allowance.bytesMax(liveKeyCount: space.store.liveKeyCount))
+      least = min(least, peer.bytesMax(liveKeyCount: space.store.liveKeyCount))
     }
     return least
   }
@@ -60,14 +59,14 @@ extension ReplicaMachine {
     var least: Int = space.memory.bytesMax - leaseBytes
     guard raft.role == .leader else { return least }
     for peer in space.peers.values {
-      let bytes: Int = peer.allowance.bytesMax(liveKeyCount: space.store.liveKeyCount) - leaseBytes
+      let bytes: Int = peer.bytesMax(liveKeyCount: space.store.liveKeyCount) - leaseBytes
       if bytes > space.store.peak.memory { least = min(least, bytes) }
     }
     return least
   }
 
   /// Replaces the last known memory of the other members, including learners and read replicas.
-  package func notePeerMemory(_ peers: [MemberID: PeerMemory]) {
+  package func notePeerMemory(_ peers: [MemberID: MemoryAllowance]) {
     space.peers = peers
   }
 
@@ -84,7 +83,7 @@ extension ReplicaCall where Response == Bool {
 }
 
 extension ReplicaCall where Response == Void {
-  package static func notePeerMemory(_ peers: [MemberID: PeerMemory]) -> Self {
+  package static func notePeerMemory(_ peers: [MemberID: MemoryAllowance]) -> Self {
     Self { $0.notePeerMemory(peers) }
   }
 }
@@ -103,6 +102,6 @@ struct SpaceState {
   var hasRemovalFailed: Bool = false
   /// The size of the entries that the leader has sent since the last turn.
   var receivedBytes: Int = 0
-  var peers: [MemberID: PeerMemory] = [:]
+  var peers: [MemberID: MemoryAllowance] = [:]
   var memoryChanged: ((MemoryAccount, _ hasGrown: Bool) -> Void)?
 }

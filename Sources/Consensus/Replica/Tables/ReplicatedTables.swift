@@ -16,24 +16,21 @@ package struct ReplicatedTables: Sendable {
   package var members: MemberTable { didSet { version += 1 } }
   package var auth = AuthState() { didSet { version += 1 } }
   package var alarms = AlarmTable() { didSet { version += 1 } }
-  /// The comparison that has raised the CORRUPT alarm for the whole cluster, so that a later leader can pursue it. Always
-  /// nil below `FeatureLevel.safeguards`.
+  /// The comparison that has raised the CORRUPT alarm for the whole cluster, so that a later leader can pursue it.
   package var mismatch: Etcdserverpb.CorruptionReport? { didSet { version += 1 } }
   package var downgrade: DowngradeJob? { didSet { version += 1 } }
   package var featureLevel = FeatureLevel.initial { didSet { version += 1 } }
   /// Nil until the cluster makes its first backup.
   package var history: HistoryID? { didSet { version += 1 } }
-  /// The verification state of that backup; see `BackupLedger`. Nil below `FeatureLevel.safeguards`.
+  /// The verification state of that backup; see `BackupLedger`.
   package var backup: Martletpb.BackupRecord? { didSet { version += 1 } }
-  /// The authorities, certificates and tokens of a managed cluster. Empty below `FeatureLevel.safeguards`.
+  /// The authorities, certificates and tokens of a managed cluster.
   package var credentials = Martletpb.CredentialTable() { didSet { version += 1 } }
   /// The store has a copy, which it reads from the same record; see `Store.setLimits`.
   package var limits = LimitTable() { didSet { version += 1 } }
-  /// Empty below `FeatureLevel.safeguards`.
   package var settings = SettingTable() { didSet { version += 1 } }
   /// Whether this cluster has set `backup-url` itself. A new cluster inherits the setting, but not this.
   package var ownsBackup = false { didSet { version += 1 } }
-  /// Recorded from `FeatureLevel.safeguards` on.
   package var setbacks = ClockSetbacks() { didSet { version += 1 } }
   /// Grows with each change of the tables above.
   package private(set) var version = 0
@@ -46,10 +43,11 @@ package struct ReplicatedTables: Sendable {
   package var hash: UInt32 = 0
   /// The latest time in the applied entries. It never goes back, even when a leader's clock does.
   package var clock = Timestamp.unknown
-  /// Empty below `FeatureLevel.safeguards`.
   package var terms = TermHistory()
   /// False until the entry `baseline`, when the members' data comes from an etcd.
   package var isComparable = true
+  /// The highest revision that was known to be used when this cluster was restored; see `RevisionRaise`. It never changes.
+  package private(set) var usedRevision: Revision?
 
   package init(members: MemberTable, leases: LeaseRegistry = LeaseRegistry()) {
     self.members = members
@@ -133,6 +131,12 @@ package struct ReplicatedTables: Sendable {
     ),
     Record(TermHistory.metadataKey, \.terms, { $0.encoded() }, { TermHistory(decoding: $0) }),
     Record(StateHash.metadataKey, \.hash, { StateHash.encoded($0) }, { StateHash.decode($0) }),
+    Record(
+      RevisionRaise.metadataKey,
+      \.usedRevision,
+      { $0.map(RevisionRaise.encoded) },
+      { RevisionRaise.decode($0) }
+    ),
     Record(StateHash.takenOverKey, \.isComparable, { $0 ? nil : [1] }, { _ in false }),
   ]
 

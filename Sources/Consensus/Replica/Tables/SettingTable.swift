@@ -10,7 +10,7 @@ package struct SettingTable: Equatable, Sendable {
     package let value: String
     package let author: String
     package let time: Timestamp
-    /// The member from whose flag the value was taken, from `FeatureLevel.provenance` on; none if a user has set it.
+    /// The member from whose flag the value was taken; none if a user has set it.
     package fileprivate(set) var flagOwner: MemberID
   }
 
@@ -53,7 +53,7 @@ package struct SettingTable: Equatable, Sendable {
     return Martletpb.SettingTable(settings: entries.map(\.message), version: version).encoded()
   }
 
-  /// The bytes that members compare. They omit the flags' owners, which earlier releases drop from a restored table.
+  /// The bytes that members compare. They omit the flags' owners; that is part of the stored hash's definition.
   var hashedBytes: [UInt8] {
     var table = self
     for index in entries.indices { table.entries[index].flagOwner = .none }

@@ -7,9 +7,6 @@ extension StoredMetadata {
   package static let keysOfOneCluster = [
     AlarmTable.metadataKey, DowngradeJob.metadataKey, HistoryID.metadataKey, installKey,
     Etcdserverpb.CorruptionReport.metadataKey,
-    TermHistory.metadataKey, SettingTable.backupOwnerKey,
+    TermHistory.metadataKey, SettingTable.backupOwnerKey, RevisionRaise.metadataKey,
   ]
-
-  /// By default, the new cluster's revision is raised by this much: beyond any that clients of the old one have seen.
-  package static let newClusterRevisionIncrease: UInt64 = 1_000_000_000
 }

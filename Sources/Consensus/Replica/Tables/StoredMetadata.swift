@@ -72,8 +72,8 @@ extension LogMark {
     self.init(try Raftpb.SnapshotMetadata(decoding: bytes))
   }
 
-  /// The mark as `StoredMetadata.installKey` records it. A snapshot at index 0 becomes entry 1 of term 0, which no log has. In every
-  /// release, the store then counts as a copy, and a restart keeps the log.
+  /// The mark as `StoredMetadata.installKey` records it. A snapshot at index 0 becomes entry 1 of term 0, which no log has. The
+  /// store then counts as a copy, and a restart keeps the log.
   var installRecord: LogMark {
     LogMark(index: max(index, LogIndex(1)), term: term, confState: confState)
   }

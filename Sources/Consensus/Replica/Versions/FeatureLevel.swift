@@ -4,29 +4,18 @@ import MartletProto
 
 /// A set of log operations, peer messages and stored formats. Each level includes the lower ones.
 ///
-/// A cluster uses only the level that its log has raised it to, which happens once every member offers it. Code that
-/// proposes, sends or stores something new must first check `ReplicatedTables.featureLevel`.
+/// Nothing is proposed or served below `minimum`; lower levels occur only in stored data. A cluster uses a higher level once its
+/// log has raised it there, so code that proposes, sends or stores something of such a level must first check
+/// `ReplicatedTables.featureLevel`.
 package struct FeatureLevel: Sendable, Hashable, Comparable, CustomStringConvertible {
   package let number: UInt64
 
-  /// The level of releases up to 0.2.0, which announce none and skip log operations that they do not know.
+  /// The level before the log has raised it.
   package static let initial = FeatureLevel(1)
-  /// Adds `ReplicatedOperation.rangeCompaction`. From this level on, members stop at an operation that they do not know.
-  package static let rangeCompactions = FeatureLevel(2)
-  /// Adds format 2 of the store, whose records have checksums and are compressed.
-  package static let checkedRecords = FeatureLevel(3)
-  /// Adds `MembershipChange.Kind.addNamed`, and with it `Member.isReadReplica` and `Member.reservedName`.
-  package static let memberRoles = FeatureLevel(4)
-  /// Adds the leader's time in entries, the stored times and authors of revisions, and `ReplicatedOperation.beginHistory`.
-  package static let changeStream = FeatureLevel(5)
-  /// Adds `ReplicatedOperation.setLimit` and the table of limits.
-  package static let limits = FeatureLevel(6)
-  /// Adds the log operations, peer messages and stored formats of release 0.4.0.
-  package static let safeguards = FeatureLevel(7)
-  /// Adds the log operations, peer messages and stored formats of release 0.5.0.
-  package static let provenance = FeatureLevel(8)
+  /// The lowest level at which a member serves.
+  package static let minimum = FeatureLevel(8)
   /// The highest level that this build supports.
-  package static let supported = provenance
+  package static let supported = FeatureLevel(8)
 
   /// 0, the value of a missing field, means the initial level.
   package init(_ number: UInt64) {
@@ -37,16 +26,11 @@ package struct FeatureLevel: Sendable, Hashable, Comparable, CustomStringConvert
 
   package var description: String { String(number) }
 
-  /// This level, which this build must support, with a release that supports it.
-  package var requirement: Requirement {
-    let release =
-      switch self {
-      case ...Self.limits: "0.3.0"
-      case .safeguards: "0.4.0"
-      default: "0.5.0"
-      }
-    return Requirement(level: self, release: release)
-  }
+  /// This level, which this build must support, as it is stored.
+  package var requirement: Requirement { Requirement(level: self, release: Self.storedRelease) }
+
+  /// The first release that supports `supported`. It is stored data, so it changes only with that level.
+  private static let storedRelease: String = "0.5.0"
 
   /// A level as the log and the store record it. It names a release, so that an older one can say what it needs.
   package struct Requirement: Sendable, Hashable, CustomStringConvertible {
@@ -62,6 +46,19 @@ package struct FeatureLevel: Sendable, Hashable, Comparable, CustomStringConvert
       "feature level \(level), which requires Martlet \(release) or later"
     }
   }
+}
+
+// The levels from which an entry has a further effect. Old logs and backups are replayed as their writers applied them, so these
+// belong only in code that applies entries.
+extension FeatureLevel {
+  /// The times and authors of revisions.
+  package static let changeStream = FeatureLevel(5)
+  /// The table of limits.
+  package static let limits = FeatureLevel(6)
+  /// Settings, credentials, and the records of terms, clock setbacks and mismatches.
+  package static let safeguards = FeatureLevel(7)
+  /// The owners of settings, and the backup's record of CORRUPT alarms.
+  package static let provenance = FeatureLevel(8)
 }
 
 extension FeatureLevel.Requirement {

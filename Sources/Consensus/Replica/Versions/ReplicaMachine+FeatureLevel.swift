@@ -1,5 +1,5 @@
 package import MartletBase
-package import MartletMembership
+import MartletMembership
 import MartletRaft
 
 // Raises the feature level of the cluster; see `LevelNegotiation`.
@@ -10,15 +10,10 @@ extension ReplicaMachine {
     levels.note(offer: level, of: id)
   }
 
-  /// The members, learners included, that keep the cluster below `level`: they offer a lower one or are not connected.
-  package func membersBelow(_ level: FeatureLevel) -> [Member] {
-    members.members.filter { levels.offer(of: $0.id) < level }
-  }
-
-  /// Whether a peer that offers less than `level` is connected.
-  package func hasConnectedPeer(below level: FeatureLevel) -> Bool {
-    levels.hasConnectedPeer(below: level)
-  }
+  /// Whether the entry that raises the level to the minimum has been applied. Until then, a leader proposes nothing else, and
+  /// no member forwards the requests of its clients and jobs, so these are all applied at that level.
+  @inline(__always)
+  package var hasMinimumLevel: Bool { tables.featureLevel >= .minimum }
 
   /// Proposes the highest level that all members offer. The member table must be current: the leader has applied an entry
   /// of its own term, and no membership change is pending.

@@ -250,12 +250,4 @@ extension RaftMessage {
   var isRefusal: Bool {
     if case .refused? = proposal?.content { true } else { false }
   }
-
-  /// The message as a member of the first release sends it: proposals and refusals name no block.
-  var inLegacyForm: RaftMessage {
-    var message = self
-    message.proposal?.epoch = 0
-    message.proposal?.block = nil
-    return message
-  }
 }

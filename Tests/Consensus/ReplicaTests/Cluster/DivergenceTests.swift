@@ -15,14 +15,10 @@ import Testing
     elections: Int = 0
   ) throws -> (cluster: RepairingCluster, leader: Int) {
     let cluster = try RepairingCluster {
-      $0.offeredLevel = .supported
       if compacts {
         $0.catchUpEntriesMax = 1
         $0.unsealedEntriesMax = 2
       }
-    }
-    for id in cluster.ids {
-      for life in cluster.lives { life.machine.peer(id, offers: .supported) }
     }
     try cluster.pass(ticks: 3)
     #expect(try cluster.put("common"))

@@ -110,7 +110,6 @@ struct FailoverTests {
     test.expectLeader(test.followers[1])
   }
 
-  /// Release 0.2.0 does not notice that the leader is down.
   @Test func aVoterWithoutAReportVotesWhenItsPromiseExpires() throws {
     cluster.cutOff(old)
     try cluster.report(old, to: [followers[0]])

@@ -9,11 +9,6 @@ import MartletStorage
 import Testing
 
 struct FeatureLevelTests {
-  private func makeCluster() throws -> (DirectCluster, leader: DirectCluster.Node) {
-    let cluster = try DirectCluster { $0.offeredLevel = .supported }
-    return (cluster, try cluster.elect())
-  }
-
   private func levels(_ cluster: DirectCluster) -> Set<FeatureLevel> {
     cluster.pass(ticks: 3)
     return Set(cluster.nodes.map(\.machine.tables.featureLevel))
@@ -26,56 +21,77 @@ struct FeatureLevelTests {
     return [UInt8](writer.bytes)
   }
 
-  @Test func theLevelRisesOnceAllMembersOfferIt() throws {
-    let (cluster, leader) = try makeCluster()
-    let others = cluster.followers.compactMap(cluster.id(of:))
-    leader.machine.peer(others[0], offers: .supported)
-    leader.machine.peer(others[1], offers: .initial)
-    #expect(levels(cluster) == [.initial])
-    #expect(leader.machine.membersBelow(.supported).map(\.id) == [others[1]])
-
-    // An offer ends with its connection.
-    leader.machine.peer(others[0], offers: nil)
-    leader.machine.peer(others[1], offers: .supported)
-    #expect(levels(cluster) == [.initial])
-
-    let before = leader.machine.status.lastIndex
-    leader.machine.peer(others[0], offers: .supported)
-    #expect(levels(cluster) == [.supported])
-    #expect(leader.machine.status.lastIndex == before + 1)
+  @Test func aLeaderRaisesTheLevelWithoutAnAbsentMember() throws {
+    let cluster = try DirectCluster()
+    let absent = cluster.nodes[2]
+    cluster.cutOff(absent)
+    let leader = try cluster.elect()
+    #expect(levels(cluster) == [.minimum, .initial] && leader.machine.hasMinimumLevel)
+    cluster.isLost = { _ in false }
+    cluster.pass(ticks: 30)
+    #expect(levels(cluster) == [.minimum])
     #expect(Set(cluster.nodes.map(\.machine.stateHash.hash)).count == 1)
   }
 
-  @Test func aLearnerHoldsTheLevelBack() throws {
-    let (cluster, leader) = try makeCluster()
-    let learner = MemberID(77)
-    var batch = ProposalBatch(epoch: leader.epoch)
-    batch.append(
-      MembershipChange(.add(peerURLs: ["http://localhost:2500"], isLearner: true), learner),
-      handle: RequestHandle(loop: 0, call: 1)
-    )
-    // The change is pending when the offers arrive.
-    leader.propose(batch.take(), call: 1, isMembership: true)
-    for id in cluster.ids { leader.machine.peer(id, offers: .supported) }
-    #expect(levels(cluster) == [.initial])
-    leader.machine.peer(learner, offers: .supported)
-    #expect(levels(cluster) == [.supported])
+  @Test func anEarlyWriteIsAppliedAfterTheRaise() throws {
+    let cluster = try DirectCluster()
+    var early: [FeatureLevel] = []
+    let observer = cluster.nodes[0].machine
+    observer.willApply = { [unowned observer] entry in
+      guard case .normal = entry.payload else { return }
+      early.append(observer.tables.featureLevel)
+    }
+    for (call, node) in cluster.nodes.enumerated() {
+      cluster.put("k\(call)", call: UInt64(call), at: node)
+    }
+    _ = try cluster.elect()
+    cluster.pass(ticks: 3)
+    #expect(cluster.nodes.allSatisfy { $0.store.currentRevision == Revision(4) })
+    #expect(early.count { $0 < .minimum } == 1, "only the entry that raises the level")
   }
 
-  @Test func theLevelIsRequiredBeforeItsEntryIsSentOrWritten() throws {
-    let (cluster, leader) = try makeCluster()
-    for id in cluster.ids { leader.machine.peer(id, offers: .supported) }
-    let output = leader.machine.turn()
-    #expect(output.requiredLevel == .supported && output.writes.count == 1)
-    let append = try #require(output.messages.first { !$0.entries.isEmpty })
-    let follower = try #require(cluster.followers.first { cluster.id(of: $0) == append.to })
-    try follower.machine.receive(append)
-    #expect(follower.machine.turn().requiredLevel == .supported)
-    #expect(follower.machine.tables.featureLevel == .initial, "the entry is not committed yet")
+  /// As under a leader of the previous release that waits for an absent member.
+  @Test func aFollowerForwardsNothingBelowTheMinimum() throws {
+    let cluster = try DirectCluster()
+    cluster.isLost = { message in
+      message.entries.contains { entry in
+        guard case .normal(let bytes) = entry.payload else { return false }
+        return bytes.withUnsafeBytes { FeatureLevel.Requirement(entry: $0) != nil }
+      }
+    }
+    _ = try cluster.elect()
+    let follower = cluster.followers[0]
+    cluster.put("a", call: 1, at: follower)
+    cluster.turn(follower)
+    #expect(follower.machine.status.leader != .none && !follower.machine.hasMinimumLevel)
+    #expect(!cluster.wires.contains { $0.kind == .propose })
+    cluster.isLost = { _ in false }
+    cluster.pass(ticks: 5)
+    #expect(follower.answers.map(\.call) == [1] && follower.answers[0].error == nil)
+  }
+
+  @Test func aHigherLevelIsProposedOnceAllMembersOfferIt() throws {
+    let next = FeatureLevel(FeatureLevel.supported.number + 1)
+    let cluster = try DirectCluster { $0.offeredLevel = next }
+    let leader = try cluster.elect().machine
+    let others = cluster.followers.compactMap(cluster.id(of:))
+    leader.peer(others[0], offers: next)
+    leader.peer(others[1], offers: .minimum)
+    #expect(levels(cluster) == [.minimum])
+
+    // An offer ends with its connection.
+    leader.peer(others[0], offers: nil)
+    leader.peer(others[1], offers: next)
+    let before = leader.status.lastIndex
+    #expect(levels(cluster) == [.minimum] && leader.status.lastIndex == before)
+
+    leader.peer(others[0], offers: next)
+    let entries = leader.turn().messages.flatMap(\.entries)
+    #expect(entries.map(\.payload) == others.map { _ in .normal(next.requirement.entry) })
   }
 
   @Test func theLevelIsStored() throws {
-    let member = try DirectMember { $0.offeredLevel = .supported }
+    let member = try DirectMember()
     member.lead()
     try #require(member.machine.seal()).job.run()
     let tables = try ReplicatedTables(
@@ -101,7 +117,6 @@ struct FeatureLevelTests {
       member.propose(.put, MachineTests.put("after").encoded(), .none)
       let outputs = member.run()
       #expect(outputs.compactMap(\.failure).map { $0.description.contains(message) } == [true])
-      #expect(outputs.allSatisfy { $0.requiredLevel == nil })
       member.run()
       #expect(member.store.currentRevision == Revision(2))
       // The next release continues with that entry.
@@ -110,7 +125,8 @@ struct FeatureLevelTests {
   }
 
   @Test func aPeerCannotHaveSuchAnEntryProposed() throws {
-    let (cluster, leader) = try makeCluster()
+    let cluster = try DirectCluster()
+    let leader = try cluster.elect()
     cluster.pass(ticks: 3)
     let before = leader.machine.status.lastIndex
     for entry in [FeatureLevel.supported.requirement.entry.array, entry(field: 2999)] {

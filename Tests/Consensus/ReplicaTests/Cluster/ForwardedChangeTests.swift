@@ -17,7 +17,7 @@ struct ForwardedChangeTests {
     node.propose(batch.take(), call: call, isMembership: true)
   }
 
-  /// A change that a member of the first release sends again after a later one must not undo that one.
+  /// A change that arrives again after a later one must not undo that one.
   @Test func aChangeThatComesTwiceIsMadeOnce() throws {
     let cluster = try DirectCluster()
     let leader = try cluster.elect()
@@ -26,7 +26,6 @@ struct ForwardedChangeTests {
     cluster.pass(ticks: 2)
     Self.ask(.update(peerURLs: ["http://localhost:2500"]), changed, call: 1, at: follower)
     cluster.turn(follower)
-    cluster.wires = cluster.wires.map(\.inLegacyForm)
     let message = try #require(
       cluster.wires.first { wire in
         wire.kind == .propose && wire.entries.contains { $0.payload.isConfiguration }

@@ -26,14 +26,12 @@ struct ForwardingTests {
     #expect(Set(cluster.nodes.map(\.store.stateHash)).count == 1)
   }
 
-  /// Members of the first release send a message again until they see its effect.
-  @Test func aReleasedMembersRepeatedMessageIsProposedOnce() throws {
+  @Test func aRepeatedMessageIsProposedOnce() throws {
     let cluster = try DirectCluster()
     let leader = try cluster.elect()
     let follower = try #require(cluster.followers.first)
     cluster.put("a", call: 1, at: follower)
     cluster.turn(follower)
-    cluster.wires = cluster.wires.map(\.inLegacyForm)
     let message = try #require(cluster.wires.first { $0.kind == .propose })
     cluster.settle()
     try leader.machine.receive(message)
@@ -50,35 +48,6 @@ struct ForwardingTests {
     try leader.machine.receive(message)
     cluster.pass(ticks: 2)
     #expect(cluster.nodes.allSatisfy { $0.store.currentRevision.rawValue == 2 })
-  }
-
-  /// Members of released versions send what they propose by themselves without a number and a term.
-  @Test func aReleasedMembersOwnProposalIsTaken() throws {
-    let cluster = try DirectCluster()
-    let leader = try cluster.elect()
-    let follower = try #require(cluster.followers.first)
-    let from = try #require(cluster.id(of: follower))
-    let to = try #require(cluster.id(of: leader))
-    cluster.pass(ticks: 3)
-    let published = try #require(leader.machine.members[from])
-    #expect(published.isStarted && !published.clientURLs.isEmpty)
-    var batch = ProposalBatch(epoch: 7)
-    var request = Membershippb.ClusterMemberAttrSetRequest(memberID: from.rawValue)
-    request.memberAttributes = Membershippb.Attributes(name: "old", clientURLs: ["http://old:1"])
-    request.encoded().withUnsafeBytes {
-      batch.append(.clusterMemberAttributes, handle: .none, request: $0)
-    }
-    var message = RaftMessage(ProposalMessage(.request, term: .zero), from: from, to: to)
-    message.entries = ProposalBatch.requests(in: batch.take()).map {
-      Entry(term: .zero, index: .zero, payload: .normal($0))
-    }
-    try leader.machine.receive(message)
-    cluster.settle()
-    cluster.pass(ticks: 1)
-    #expect(leader.machine.members[from]?.name == "old")
-    // The member itself sends the leader what is right.
-    cluster.pass(ticks: 25)
-    #expect(cluster.nodes.allSatisfy { $0.machine.members[from] == published })
   }
 
   /// When the stream to the leader breaks and a new one is made in the same term, the follower finds out
@@ -250,8 +219,8 @@ struct ForwardingTests {
 
   /// A refusal promises that a write is not done. Calls of another process have the same handles, and in a later term
   /// the write is proposed again.
-  @Test(arguments: Addressee.allCases, [true, false])
-  func aRefusalCountsOnlyWhereItWasAskedFor(addressee: Addressee, isLegacy: Bool) throws {
+  @Test(arguments: Addressee.allCases)
+  func aRefusalCountsOnlyWhereItWasAskedFor(addressee: Addressee) throws {
     let cluster = try DirectCluster {
       $0.raft.uncommittedBytesMax = 2000
       $0.urgentBytesReserved = 1000
@@ -272,14 +241,13 @@ struct ForwardingTests {
       break
     case .earlierProcess:
       refusal.proposal?.epoch = 7
-      refusal.proposal?.serial ^= 1 << 60
     case .earlierTerm:
       let term = Term(leader.machine.status.term.rawValue + 1)
       try follower.machine.receive(
         RaftMessage(.heartbeat, from: refusal.from, to: refusal.to, term: term)
       )
     }
-    try follower.machine.receive(isLegacy ? refusal.inLegacyForm : refusal)
+    try follower.machine.receive(refusal)
     cluster.turn(follower)
     #expect(follower.answers.map(\.call) == (addressee == .thisProcess ? [40] : []))
   }

@@ -17,7 +17,7 @@ struct LongEntryTests {
 
   /// Stores enough keys for a delete to pause, all under lease 1.
   init() throws {
-    cluster = try DirectCluster { $0.offeredLevel = .supported }
+    cluster = try DirectCluster()
     leader = try cluster.elect()
     let grant = Etcdserverpb.LeaseGrantRequest(ttl: 1000, id: 1)
     cluster.propose(.leaseGrant, grant, call: 1, at: leader)
@@ -80,7 +80,6 @@ struct LongEntryTests {
     let leases = leader.machine.leases
     let key = Array("k".utf8)
     let end = Array("l".utf8)
-    for id in cluster.ids { leader.machine.peer(id, offers: .supported) }
     cluster.pass(ticks: 3)
     var deletes: [Int] = []
     leader.machine.whileApplying = { [unowned store] in

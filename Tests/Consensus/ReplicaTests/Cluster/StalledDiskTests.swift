@@ -28,6 +28,7 @@ struct StalledDiskTests {
     let term = old.machine.status.term
     cluster.pass(ticks: 50, only: [old])
     #expect(old.machine.status.role == .follower && old.machine.status.term == term)
+    #expect(old.machine.status.leader == .none, "its watches must end")
     // When the disk answers again, the member takes part again.
     cluster.isLost = { _ in false }
     old.hasHungDisk = false

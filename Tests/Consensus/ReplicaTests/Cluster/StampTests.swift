@@ -7,14 +7,9 @@ import Testing
 
 /// The leader's stamps give each revision a time, which is the same on all members and never decreases.
 struct StampTests {
-  private func makeCluster(
-    level: FeatureLevel = .changeStream
-  ) throws -> (DirectCluster, leader: DirectCluster.Node) {
-    let cluster = try DirectCluster { $0.offeredLevel = level }
-    for node in cluster.nodes {
-      node.machine.wallClock = Timestamp(milliseconds: 1000)
-      for id in cluster.ids { node.machine.peer(id, offers: level) }
-    }
+  private func makeCluster() throws -> (DirectCluster, leader: DirectCluster.Node) {
+    let cluster = try DirectCluster()
+    for node in cluster.nodes { node.machine.wallClock = Timestamp(milliseconds: 1000) }
     let leader = try cluster.elect()
     cluster.pass(ticks: 3)
     return (cluster, leader)
@@ -76,13 +71,6 @@ struct StampTests {
     #expect(original == nil)
   }
 
-  @Test func nothingIsStampedOrStoredBelowTheLevel() throws {
-    let (cluster, leader) = try makeCluster(level: .memberRoles)
-    cluster.put("a", call: 1, at: leader)
-    #expect(try times(cluster) == [[nil]])
-    #expect(leader.machine.tables.clock == .unknown)
-  }
-
   @Test func aPeerCannotForgeAStamp() throws {
     let (cluster, leader) = try makeCluster()
     // The key of the stamp's field, and the beginning of a value.
@@ -105,7 +93,7 @@ struct StampTests {
   }
 
   @Test func theAuthorIsTheUserWhoWasChecked() throws {
-    let member = try DirectMember { $0.offeredLevel = .supported }
+    let member = try DirectMember()
     member.machine.wallClock = Timestamp(milliseconds: 1000)
     member.lead()
     let user = Proposer(username: "u", authRevision: AuthApplyTests.revision)

@@ -46,7 +46,7 @@ extension HashArbiter.Cluster {
     for action in actions {
       if case .raise(let member, let report) = action, !alarms.contains(member) {
         alarms.append(member)
-        if member == .none, level >= .safeguards { recorded = report }
+        if member == .none { recorded = report }
       } else if case .disarm(let member) = action {
         alarms.removeAll { $0 == member }
         if member == .none { recorded = nil }
@@ -66,12 +66,6 @@ extension HashArbiter.Cluster {
     #expect(court.wait(seconds: 2).isEmpty)
     #expect(court.judge(hashPoll([8, 7, 7])) == ["raise 1", "disarm 1"])
     #expect(court.judge(hashPoll([7, 7, 7], copies: [1])).isEmpty && court.report == nil)
-  }
-
-  @Test func theAlarmStaysForAMemberThatMayNotRepairItself() {
-    court.cluster.level = .rangeCompactions
-    #expect(court.judge(hashPoll([7, 7, 8])) == ["raise 3"])
-    #expect(court.wait(seconds: 9).isEmpty && court.judge(hashPoll([7, 7, 8])).isEmpty)
   }
 
   @Test func aMissingVoterIsAskedAgainBeforeWritesAreRejected() {

@@ -16,7 +16,7 @@ import Testing
     let life = cluster.lives[1]
     let sourceIndex = try #require(life.machine.sourceIndex)
     life.machine.confirmSource(at: sourceIndex + 1)
-    // A leader of release 0.4.0 has compared only the entries.
+    // A comparison of the entries alone confirms nothing.
     _ = life.machine.respond(to: Martletpb.HashAtIndexRequest(confirmedIndex: sourceIndex.rawValue))
     #expect(try cluster.put("a"))
     try cluster.flush(life)
@@ -34,19 +34,5 @@ import Testing
     machine.stopForRepair(.reported("a test"))
     _ = machine.turn()
     #expect(machine.respond(to: Martletpb.HashAtIndexRequest()) == nil)
-  }
-
-  @Test func nothingIsRecordedBelowTheFeatureLevel() throws {
-    let cluster = try RepairingCluster()
-    let machine = cluster.lives[0].machine
-    let actions: [HashArbiter.Action] = [
-      .raise(.none, hashPoll([7, 8]).report(isByMajority: false))
-    ]
-    if let block = ProposalBatch.block(for: actions, epoch: cluster.lives[0].epoch) {
-      machine.receive(proposals: block, isUrgent: true)
-    }
-    try cluster.settle()
-    let seen = HashArbiter.Cluster(machine.tables, isLeader: true)
-    #expect(seen.level < .safeguards && seen.alarms == [.none] && seen.recorded == nil)
   }
 }

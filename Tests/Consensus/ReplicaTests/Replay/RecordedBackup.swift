@@ -29,13 +29,10 @@ final class RecordedBackup {
     history = try #require(HistoryID(7))
     directory = try Files.createTemporaryDirectory(prefix: "/tmp/martlet-replay-")
     objects = try ObjectStoreURL("file://\(directory)").open { _ in nil }
-    member = try DirectMember(tables: { $0.featureLevel = .changeStream })
+    member = try DirectMember()
     member.machine.now = 1_000_000_000
     member.machine.wallClock = Timestamp(milliseconds: 1000)
     member.lead()
-    // The level is stored only after an entry has changed it.
-    let level = FeatureLevel.changeStream.requirement.encoded()
-    try member.base.commit(RevisionBatch(metadata: [(FeatureLevel.Requirement.metadataKey, level)]))
     uploaded = member.machine.position
     member.machine.willApply = { [unowned self] in entries.append($0) }
   }
@@ -119,7 +116,7 @@ final class RecordedBackup {
     return ObjectDescription(
       start: start,
       end: position,
-      level: .changeStream,
+      level: .supported,
       clusterID: clusterID
     )
   }

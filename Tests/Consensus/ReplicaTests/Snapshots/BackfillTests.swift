@@ -13,10 +13,9 @@ struct BackfillTests {
   private let uploaded: StreamPosition
 
   init() throws {
-    cluster = try SmallCluster(catchUp: 2) { $0.offeredLevel = .supported }
+    cluster = try SmallCluster(catchUp: 2)
     for member in cluster.members { member.machine.holdLogForBackup(bytesMax: 16 << 20) }
     let leader = try cluster.elect()
-    for member in cluster.members { leader.machine.peer(member.id, offers: .supported) }
     try cluster.tick(5)
     try cluster.put("early", "value")
     uploaded = leader.machine.position

@@ -96,10 +96,9 @@ private final class SmallMember {
   }
 }
 
-extension PeerMemory {
-  fileprivate init(bytes: Int, slackBytes: Int = 0, rejectsGrowth: Bool = true) {
-    let allowance = MemoryAllowance(bytes: bytes, unflushedBytes: 0, slackBytes: slackBytes)
-    self.init(allowance, rejectsGrowth: rejectsGrowth)
+extension MemoryAllowance {
+  fileprivate init(bytes: Int, slackBytes: Int = 0) {
+    self.init(bytes: bytes, unflushedBytes: 0, slackBytes: slackBytes)
   }
 }
 
@@ -121,8 +120,8 @@ struct MemoryAccountTests {
   @Test func aLeaderCompactsForThePeersThatCanHoldTheLiveKeys() throws {
     let small = try SmallMember(bytesMax: 1 << 30)
     small.member.machine.notePeerMemory([
-      MemberID(1): PeerMemory(bytes: 1),
-      MemberID(2): PeerMemory(bytes: SmallMember.bytesMax),
+      MemberID(1): MemoryAllowance(bytes: 1),
+      MemberID(2): MemoryAllowance(bytes: SmallMember.bytesMax),
     ])
     for _ in 0..<60 {
       small.put(Self.longPrefix)
@@ -132,8 +131,7 @@ struct MemoryAccountTests {
     #expect(expected.contains(small.account.historyBytes))
   }
 
-  @Test(arguments: [true, false])
-  func membersRejectGrowthForASmallerVoter(isCurrentRelease: Bool) throws {
+  @Test func membersRejectGrowthForASmallerVoter() throws {
     let cluster = try DirectCluster {
       $0.dataMemory = MemoryAllowance(bytes: 1 << 30, unflushedBytes: 0, slackBytes: 0)
     }
@@ -142,7 +140,7 @@ struct MemoryAccountTests {
     let others = [leader, cluster.followers[1]]
     let id = try #require(cluster.id(of: small))
     func note(slackBytes: Int) {
-      let memory = PeerMemory(bytes: 1000, slackBytes: slackBytes, rejectsGrowth: isCurrentRelease)
+      let memory = MemoryAllowance(bytes: 1000, slackBytes: slackBytes)
       for member in others { member.machine.notePeerMemory([id: memory]) }
     }
     func rejections() -> [Bool] { others.map(\.machine.memoryAccount.rejectsGrowth) }
@@ -156,7 +154,7 @@ struct MemoryAccountTests {
     for tick in 0..<60 {
       if tick == 30 { cluster.cutOff(small) }
       cluster.pass(ticks: 1)
-      #expect(rejections() == [isCurrentRelease, isCurrentRelease])
+      #expect(rejections() == [true, true])
     }
     #expect(!leader.machine.memoryAccount.isFull)
 

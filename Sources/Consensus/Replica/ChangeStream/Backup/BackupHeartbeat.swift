@@ -1,6 +1,6 @@
 package import MartletBase
 
-/// Decides from a reader's listings whether a history is still being written. From `FeatureLevel.provenance`, the leader of
+/// Decides from a reader's listings whether a history is still being written. The leader of
 /// an idle cluster commits and uploads an entry without effect every `interval`.
 package struct BackupHeartbeat: Sendable {
   package static let interval: Duration = .seconds(30)

@@ -4,14 +4,12 @@ package import MartletProto
 
 /// Decides how far a backup is trusted: when it is verified, when it needs a new base snapshot, and what may be pruned.
 ///
-/// A leader continues the record of its predecessor (`ReplicatedTables.backup`), and commits its changes. Below
-/// `FeatureLevel.safeguards` there is no such record, so each leader begins with an unverified backup.
+/// A leader continues the record of its predecessor (`ReplicatedTables.backup`), and commits its changes.
 package struct BackupLedger: Sendable {
   package enum Reason: String, Sendable {
     case first = "it has not been verified yet"
     case doubt = "it has a new base snapshot that replaces unusable objects"
     case age = "the last verification is old"
-    case upgrade = "members of an earlier release may have replaced objects"
     case pruning = "expired objects can be deleted only then"
   }
 
@@ -21,8 +19,6 @@ package struct BackupLedger: Sendable {
   private static let clockSkewMax = Duration.seconds(60)
 
   package private(set) var record: Martletpb.BackupRecord
-  /// The cluster's level when the last verification began.
-  private var verifiedLevel = FeatureLevel.safeguards
 
   /// Begins the ledger of a term. `key` is the fingerprint of the leader's key, and `position` its current state.
   package init(
@@ -92,10 +88,9 @@ package struct BackupLedger: Sendable {
   }
 
   /// Notes a success. It does not count if a doubt has arisen meanwhile that concerns its base snapshot.
-  package mutating func noteVerified(_ result: Martletpb.BackupVerification, level: FeatureLevel) {
+  package mutating func noteVerified(_ result: Martletpb.BackupVerification) {
     guard !needsBase(after: LogIndex(result.baseIndex)) else { return }
     record.verified = result
-    verifiedLevel = level
     record.doubt = ""
     record.doubtIndex = 0
     record.failures = 0
@@ -125,7 +120,6 @@ package struct BackupLedger: Sendable {
   package func reasonToVerify(
     base: LogIndex,
     oldestNeeded: LogIndex?,
-    level: FeatureLevel,
     interval: Duration,
     now: Timestamp
   ) -> Reason? {
@@ -134,7 +128,6 @@ package struct BackupLedger: Sendable {
     guard let verified = record.verified else { return .first }
     let age = verified.age(at: now)
     if age >= interval || age < .zero - Self.clockSkewMax { return .age }
-    if verifiedLevel < .safeguards, level >= .safeguards { return .upgrade }
     return min(oldestNeeded ?? .zero, base).rawValue > verified.baseIndex ? .pruning : nil
   }
 

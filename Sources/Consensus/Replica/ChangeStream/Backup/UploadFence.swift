@@ -32,37 +32,3 @@ package struct UploadFence: Sendable {
     excludedThrough = max(excludedThrough, index)
   }
 }
-
-/// Decides when a new leader begins to upload.
-///
-/// A leader of 0.3.0 has no fence: while it stops, it also uploads the entries of its successor. So the successor waits
-/// until that process has ended, and then excludes every entry that it may have applied.
-package struct UploadTakeover: Sendable {
-  package enum Verdict: Sendable {
-    case wait
-    case begin
-    /// The first object must end after the entries that are applied now.
-    case beginAfterApplied
-  }
-
-  /// A stopping member of 0.3.0 drains its clients for five seconds, and uploads for three more.
-  package static let stopTimeMax = Duration.seconds(9)
-
-  private var waitingTerm: Term?
-
-  package init() {}
-
-  /// `hasUnfencedPeer`: whether a member below `FeatureLevel.safeguards` is connected. `age` is that of the leadership.
-  package mutating func verdict(
-    term: Term,
-    level: FeatureLevel,
-    hasUnfencedPeer: Bool,
-    age: Duration
-  ) -> Verdict {
-    if hasUnfencedPeer, age < Self.stopTimeMax {
-      waitingTerm = term
-      return .wait
-    }
-    return level < .safeguards || waitingTerm == term ? .beginAfterApplied : .begin
-  }
-}
