@@ -78,7 +78,6 @@ package struct ArchiveHostStatus: Sendable {
   package let replica: ReplicaStatus
   /// When the member has learned of its current leader.
   package let leaderSince: MonotonicTime
-  let featureLevel: FeatureLevel
   let settingsVersion: UInt64
   let backupRecord: Martletpb.BackupRecord?
   let hasPeers: Bool
@@ -88,7 +87,6 @@ package struct ArchiveHostStatus: Sendable {
   package init(
     replica: ReplicaStatus,
     leaderSince: MonotonicTime,
-    featureLevel: FeatureLevel,
     settingsVersion: UInt64,
     backupRecord: Martletpb.BackupRecord?,
     hasPeers: Bool,
@@ -96,7 +94,6 @@ package struct ArchiveHostStatus: Sendable {
   ) {
     self.replica = replica
     self.leaderSince = leaderSince
-    self.featureLevel = featureLevel
     self.settingsVersion = settingsVersion
     self.backupRecord = backupRecord
     self.hasPeers = hasPeers

@@ -59,6 +59,8 @@ final class ArchiveProgress: Sendable {
     fileprivate(set) var keys: [SecretKey]
     /// See `BackupKeys.reload`.
     var keyProblem: String?
+    /// See `KeyChain.missingKey`.
+    var lostKey: UInt64?
     /// The last failure of the thread for segments.
     var segmentError: (any Error)?
     /// The latest state that the target's objects reach, as far as this member knows.
@@ -74,8 +76,6 @@ final class ArchiveProgress: Sendable {
     /// Nil until this member has listed the history as a leader.
     var inherited: InheritedLag?
     private let start = MonotonicTime.now
-    /// Why the cluster cannot be backed up yet.
-    var obstacle: String?
     /// When the thread for segments last made progress; nil while it sleeps.
     var busySince: MonotonicTime?
     var heldBytes = 0

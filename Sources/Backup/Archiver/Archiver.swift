@@ -118,7 +118,7 @@ package final class Archiver: Sendable {
     while true {
       let state = progress.current
       let willUpload =
-        isUploading && !member.status.isCorrupt && member.status.featureLevel >= .changeStream
+        isUploading && !member.status.isCorrupt
       guard state.stream != nil || willUpload, state.backedUp < applied else { return true }
       guard start.age < timeout, state.busySince?.age ?? .zero < Self.finishTimeout,
         !state.isFailing(.segments)
@@ -160,7 +160,7 @@ package final class Archiver: Sendable {
       isUploading: isUploading,
       latest: latest?.message,
       lagMilliseconds: Int64(lag / .milliseconds(1)),
-      failure: state.obstacle ?? silence ?? state.failure ?? "",
+      failure: silence ?? state.failure ?? "",
       needsBase: state.stream?.coverage == .needsBase,
       heldBytes: Int64(state.heldBytes),
       heldBytesMax: Int64(state.heldBytesMax),
@@ -176,6 +176,7 @@ package final class Archiver: Sendable {
       report.isUploading = false
       report.failure = ""
     }
+    if isUploading { report.lostKeyFingerprint = state.lostKey ?? 0 }
     report.renewalFailure = target.store.renewalFailure ?? ""
     return report
   }

@@ -20,15 +20,11 @@ struct BackupMonitor {
   private var nextReload = MonotonicTime.now
   /// The last record that was proposed, and when. A proposal may be lost, and is then repeated.
   private var proposed: (record: Martletpb.BackupRecord, time: MonotonicTime)?
-  private let start = MonotonicTime.now
-  /// When the lag and the obstacle were last logged; nil while they are absent.
+  /// When the lag was last logged; nil while there is none.
   private var lagLogged: MonotonicTime?
-  private var obstacleLogged: MonotonicTime?
 
   private static let interval = Duration.milliseconds(250)
   private static let repeatInterval = Duration.seconds(1)
-  /// The feature level rises within this time when all members support it.
-  private static let levelPatience = Duration.seconds(3)
   /// Enough for a target that works to keep up with a nearly full member.
   private static let heldBytesMin = 1 << 20
 
@@ -51,7 +47,6 @@ struct BackupMonitor {
       commitLedger()
       measureLag()
       try? limitHold()
-      try? checkLevel()
     } while wakeups.sleep(nanoseconds: Self.interval.wholeNanoseconds)
   }
 
@@ -73,7 +68,7 @@ struct BackupMonitor {
     let status: ArchiveHostStatus = member.status
     progress.update { $0.ledger?.noteAlarms(in: status.backupRecord) }
     let state: ArchiveProgress.State = progress.current
-    guard status.featureLevel >= .safeguards, let ledger = state.ledger,
+    guard let ledger = state.ledger,
       status.replica.role == .leader, ledger.term == status.replica.term,
       ledger.record.history == state.history?.rawValue,
       ledger.differs(from: status.backupRecord)
@@ -91,7 +86,7 @@ struct BackupMonitor {
     progress.update { $0.samples.note(applied: status.applied, now: now) }
     let state = progress.current
     let lag: Duration = state.reach(member.status).lag
-    guard status.role == .leader, state.obstacle == nil else {
+    guard status.role == .leader else {
       lagLogged = nil
       return
     }
@@ -117,20 +112,6 @@ struct BackupMonitor {
       $0.heldBytes = held
       $0.heldBytesMax = limit
     }
-  }
-
-  private mutating func checkLevel() throws {
-    var below: [Member] = []
-    if member.status.featureLevel < .changeStream, start.age > Self.levelPatience {
-      below = try member.call(.membersBelow(.changeStream))
-    }
-    guard !below.isEmpty else { return progress.update { $0.obstacle = nil } }
-    let names = below.map { Member.isValidName($0.name) ? $0.name : "\($0.id)" }
-    let text =
-      "the backup needs \(FeatureLevel.changeStream.requirement). These members are down, run an "
-      + "earlier release or have --max-feature-level: \(names.sorted().joined(separator: ", "))"
-    progress.update { $0.obstacle = text }
-    if Self.isDue(&obstacleLogged) { member.logger.warning("\(text)") }
   }
 
   private static func isDue(_ logged: inout MonotonicTime?) -> Bool {

@@ -19,7 +19,6 @@ final class BackupVerifier {
     /// The state to rebuild, as this member had it.
     var position: StreamPosition
     var keys: [SecretKey]
-    var level: FeatureLevel
     /// Nil if it is not due.
     var reason: BackupLedger.Reason?
   }
@@ -78,11 +77,9 @@ final class BackupVerifier {
     guard !member.isStopping, let stream = state.stream, let base = stream.auditedBase,
       let position = stream.newestOwnState(from: base)
     else { return nil }
-    let level: FeatureLevel = member.status.featureLevel
     let reason = state.ledger?.reasonToVerify(
       base: base.end.index,
       oldestNeeded: stream.oldestNeeded,
-      level: level,
       interval: target.verifyInterval,
       now: .now
     )
@@ -91,7 +88,6 @@ final class BackupVerifier {
       base: base,
       position: position,
       keys: state.keys,
-      level: level,
       reason: reason
     )
   }
@@ -111,7 +107,7 @@ final class BackupVerifier {
         baseIndex: job.base.end.index.rawValue,
         limitation: limitation ?? ""
       )
-      progress.updateLedger(of: job.stream) { $0.noteVerified(result, level: job.level) }
+      progress.updateLedger(of: job.stream) { $0.noteVerified(result) }
       metadata["took"] = .duration(start.age)
       metadata["limitation"] = limitation.map { .string($0) }
       member.logger.info("verified the backup", metadata: metadata)

@@ -42,6 +42,7 @@ final class BaseKeeper {
   private let policy: BasePolicy
   private var pruner: Pruner
   private var audit: Audit?
+  private var keyChain = KeyChain()
   /// The base snapshots that were begun since none was due, and the earliest time for another.
   private var attempts = 0
   private var nextAttempt = MonotonicTime.now
@@ -89,6 +90,7 @@ final class BaseKeeper {
     }
     guard let audit, let ledger = progress.current.ledger else { return }
     var chain = audit.chain
+    chain?.lacksKeys = try reviewKeys(of: audit.bases)
     if let base = chain?.base {
       chain?.isInDoubt = ledger.needsBase(after: base.end.index)
       chain?.isIdle = stream.end.revision <= base.end.revision
@@ -117,6 +119,16 @@ final class BaseKeeper {
       if case BaseWriter.Failure.cancelled = error { wasCancelled = true }
       progress.noteFailure(of: .bases, "\(error)")
     }
+  }
+
+  /// Reads the beginning of one base snapshot at most. Returns whether a new one is needed to carry an earlier key.
+  private func reviewKeys(of bases: [BackupObject]) throws -> Bool {
+    guard let key = progress.current.keys.first else { return false }
+    keyChain.add(target.keys.known)
+    try keyChain.readNext(of: bases, from: target.store)
+    let missing: UInt64? = keyChain.missingKey(beside: key)
+    progress.update { $0.lostKey = missing }
+    return keyChain.needsBase(with: key)
   }
 
   private func makeAudit(of stream: ArchiveProgress.Stream) throws -> Audit {
@@ -163,7 +175,7 @@ final class BaseKeeper {
       "uploading a base snapshot",
       metadata: ["reason": "\(reason.rawValue)", "url": "\(target.url(of: stream.history))"]
     )
-    let (base, end) = try writer.write(for: stream, isUrgent: wasCancelled)
+    let (base, end) = try writer.write(for: stream, keys: keyChain, isUrgent: wasCancelled)
     lastUpload = .now
     progress.noteUploaded(base, end: end)
     member.logger.info(

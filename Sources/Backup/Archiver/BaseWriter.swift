@@ -60,13 +60,16 @@ final class BaseWriter: Sendable {
   /// Uploads everything that is applied, and blocks until that is done.
   func write(
     for stream: ArchiveProgress.Stream,
+    keys: KeyChain,
     isUrgent: Bool
   ) throws -> (BackupObject, StreamPosition) {
     let results = Mailbox<Result<(BackupObject, StreamPosition), any Error>>()
     // Each snapshot gets a new thread, with its own priority.
     try WorkerThread(name: "martlet-base") { [self] in
       if !isUrgent { WorkerThread.lowerPriority() }
-      results.post(Result { try export(to: stream.history, term: stream.term, isUrgent: isUrgent) })
+      results.post(
+        Result { try export(to: stream.history, term: stream.term, keys: keys, isUrgent: isUrgent) }
+      )
     }.join()
     guard let result = results.takeOne() else { throw ReplicaUnavailable() }
     do {
@@ -88,6 +91,7 @@ final class BaseWriter: Sendable {
   private func export(
     to history: HistoryID,
     term: Term,
+    keys: KeyChain,
     isUrgent: Bool
   ) throws -> (BackupObject, StreamPosition) {
     // Before the flush, so that the snapshot contains every segment with an earlier key.
@@ -108,13 +112,14 @@ final class BaseWriter: Sendable {
       guard fence.verdict(on: end, term: term) == .permitted else { throw ReplicaUnavailable() }
       fence.exclude(through: end.index)
     }
-    let description = ObjectDescription(
+    var description = ObjectDescription(
       start: nil,
       end: end,
       level: try requireFit(for: history),
       clusterID: member.clusterID,
       storeBytes: member.storeBytes
     )
+    description.formerKeys = key.map { keys.formerKeys(of: $0).map(\.bytes) } ?? []
     let writer = try ObjectWriter(description, of: history, key: key, in: store)
     let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.blockBytes, alignment: 8)
     defer { buffer.deallocate() }

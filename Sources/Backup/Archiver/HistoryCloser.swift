@@ -36,7 +36,7 @@ package struct HistoryCloser: Sendable {
 
   /// Returns whether a closing entry is due. A thread of its own writes it, because the former target may hang.
   func closeIfLeft(_ view: UploadView, using url: String?) -> Bool {
-    guard view.isLeader, view.level >= .provenance, let record = view.record,
+    guard view.isLeader, let record = view.record,
       let history = view.history,
       record.needsClosing(history, using: url, by: member.writer(in: view))
     else { return false }

@@ -69,7 +69,7 @@ extension SegmentUploader {
     nextMarkCheck = .after(Self.markInterval)
   }
 
-  /// A directory from before `FeatureLevel.provenance` has no mark, and is recognized by the folder of the history.
+  /// A directory that was written without a mark is recognized by the folder of the history.
   func checkUnmarkedDirectory(_ history: HistoryID, _ view: UploadView) throws {
     guard target.location.directory != nil, let record = binding(history, view),
       record.targetMark == 0, record.verified != nil
@@ -82,7 +82,7 @@ extension SegmentUploader {
 
   /// Marks a directory that has no mark yet, and keeps the ledger's binding current.
   func bind(_ history: HistoryID, _ view: UploadView) throws {
-    guard view.level >= .provenance, let record = binding(history, view) else { return }
+    guard let record = binding(history, view) else { return }
     var mark: UInt64 = record.targetMark
     if mark == 0, target.location.directory != nil {
       try checkUnmarkedDirectory(history, view)

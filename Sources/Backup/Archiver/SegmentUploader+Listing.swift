@@ -57,7 +57,7 @@ extension SegmentUploader {
         }
       case .unreadable(.keyRequired) where !InjectedBug.keylessLeaderUploads.isOn:
         throw MissingBackupKey()
-      case .unreadable(.wrongKey) where view.level >= .provenance:
+      case .unreadable(.wrongKey):
         if object.end.index >= newest.segment?.end.index ?? .zero {
           ends.append(object.end.position)
         }

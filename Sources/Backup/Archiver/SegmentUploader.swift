@@ -36,7 +36,6 @@ final class SegmentUploader {
   /// The term in which this member has closed the history at a former target.
   var closedTerm: Term?
   private var fence: UploadFence
-  private var takeover = UploadTakeover()
   private var nextUpload = MonotonicTime.now
   private var nextHeartbeat = MonotonicTime.now
   private var nextProposal = MonotonicTime.now
@@ -87,7 +86,7 @@ final class SegmentUploader {
     let isResuming = cursor == nil
     if isResuming {
       guard try claim(history, view) else { return false }
-      guard try mayTakeOver(view) else { return try follow(history, view) }
+      try requireKey()
       try resume(history, view)
     }
     return try advance(history, view) || isResuming
@@ -95,20 +94,13 @@ final class SegmentUploader {
 
   private var isStoppingWithLedger: Bool { member.isStopping && progress.current.ledger != nil }
 
-  private func mayTakeOver(_ view: UploadView) throws -> Bool {
+  /// Throws if this member would add plain objects to an encrypted backup.
+  private func requireKey() throws {
     if progress.current.keys.isEmpty, !InjectedBug.keylessLeaderUploads.isOn,
       member.status.backupRecord?.requiresKey(at: target.store.url) == true
     {
       throw MissingBackupKey()
     }
-    let verdict = takeover.verdict(
-      term: view.position.term,
-      level: view.level,
-      hasUnfencedPeer: view.hasUnfencedPeer && !member.isStopping,
-      age: member.status.leaderSince.age
-    )
-    if verdict == .beginAfterApplied { fence.exclude(through: view.position.index) }
-    return verdict != .wait
   }
 
   // MARK: Histories
@@ -191,7 +183,7 @@ final class SegmentUploader {
   }
 
   private func proposeHeartbeat(_ history: HistoryID, _ view: UploadView, uploaded: LogIndex) {
-    guard view.level >= .provenance, view.position.index == uploaded, .now >= nextHeartbeat else {
+    guard view.position.index == uploaded, .now >= nextHeartbeat else {
       return
     }
     nextHeartbeat = .after(Self.proposalInterval)

@@ -16,7 +16,7 @@ extension BackupSource {
     let objects = Array(catalog.segments.suffix(Self.describedMax) + catalog.bases.suffix(1))
       .filter { $0.end.index > replay.position.index }.sorted { $0.end.index > $1.end.index }
     var setbacks = try firstDescription(among: objects)?.end.setbacks ?? replay.position.setbacks
-    // A clock that is still ahead, or an earlier release, has recorded no setback.
+    // A clock that is still ahead has recorded no setback, and neither has a backup below feature level 7.
     if let last = objects.first { setbacks = setbacks.noting(.now, at: last.end.time) ?? setbacks }
     try setbacks.check(time, between: [replay.position.time, replay.excludedStamp ?? .unknown])
   }

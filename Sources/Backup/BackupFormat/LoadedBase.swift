@@ -31,7 +31,6 @@ package struct LoadedBase: Sendable {
     guard case .description(let description, let isEncrypted) = try next() else {
       throw BackupError.damaged(object: base.name, reason: "it has no description")
     }
-    try file.prepareFormat(for: description.level)
     let end = description.end
     let builder = SnapshotBuilder(
       into: file,

@@ -13,6 +13,8 @@ package struct ObjectDescription: Hashable, Sendable {
   package var clusterID: ClusterID
   /// The size of the store that a base snapshot was taken from.
   package var storeBytes: Int
+  /// See `KeyChain`.
+  package var formerKeys: [[UInt8]] = []
 
   package init(
     start: StreamPosition?,
@@ -47,7 +49,8 @@ package struct ObjectDescription: Hashable, Sendable {
       featureLevel: level.number,
       release: level.requirement.release,
       clusterID: clusterID.rawValue,
-      storeBytes: Int64(storeBytes)
+      storeBytes: Int64(storeBytes),
+      formerKeys: formerKeys
     ).encoded()
   }
 
@@ -62,6 +65,7 @@ package struct ObjectDescription: Hashable, Sendable {
       clusterID: ClusterID(message.clusterID),
       storeBytes: Int(clamping: message.storeBytes)
     )
+    formerKeys = message.formerKeys
     guard level <= .supported else {
       let release = String(
         message.release.prefix(32).prefix { $0.isASCII && $0 > " " && $0 <= "~" }

@@ -19,8 +19,6 @@ package final class FollowerStatus: Sendable {
     /// The index of the last `ClosingEntry` in the latest listing.
     var closedAt = LogIndex.zero
     var heartbeat = BackupHeartbeat()
-    /// Whether the primary's feature level has heartbeats.
-    var expectsHeartbeats = false
     /// Whether the primary has raised a CORRUPT alarm after the base snapshot that the standby has loaded.
     var isSuspect = false
     /// When the follower last received anything. During a pause between rounds, the end of the pause.

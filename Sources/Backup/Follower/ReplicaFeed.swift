@@ -65,12 +65,8 @@ package struct ReplicaFeed: Sendable {
 
   /// Updates the part of the status that the applied entries determine.
   func notePrimaryState() throws {
-    let (level, suspectIndex) = try call(.primaryState())
-    let isSuspect: Bool = suspectIndex > member.baseIndex
-    status.update {
-      $0.expectsHeartbeats = level >= .provenance
-      $0.isSuspect = isSuspect
-    }
+    let isSuspect: Bool = try call(.suspectIndex()) > member.baseIndex
+    status.update { $0.isSuspect = isSuspect }
   }
 
   private func call<Response>(_ call: ReplicaCall<Response>) throws -> Response {

@@ -18,7 +18,7 @@ package enum StandbyWarning: Equatable, Sendable, CustomStringConvertible {
       self = .suspectData
     } else if state.closedAt > .zero, state.closedAt >= end {
       self = .closed
-    } else if state.expectsHeartbeats, state.heartbeat.silence > BackupHeartbeat.silenceMax {
+    } else if state.heartbeat.silence > BackupHeartbeat.silenceMax {
       self = .silent
     } else {
       return nil

@@ -1,4 +1,6 @@
+import MartletBase
 import MartletHTTPClient
+import MartletURLs
 
 /// The address of an `ObjectStore`: `file:///DIR` or `s3://BUCKET/PREFIX`. Percent-encoded bytes are decoded.
 package struct ObjectStoreURL: Hashable, Sendable, CustomStringConvertible {
@@ -14,24 +16,24 @@ package struct ObjectStoreURL: Hashable, Sendable, CustomStringConvertible {
 
   /// Checks the syntax only. Errors do not repeat the URL, since it may contain a password.
   package init(_ text: String) throws(ObjectStoreError) {
-    let bytes = Array(text.utf8)
-    guard let colon = bytes.firstIndex(of: UInt8(ascii: ":")),
-      bytes[colon...].starts(with: "://".utf8)
-    else {
+    guard let separator = text.firstRange(of: "://") else {
       let hint = text.hasPrefix("/") ? "; for a directory, put file:// before the path" : ""
       throw Self.invalid("expected file:///DIR or s3://BUCKET/PREFIX\(hint)")
     }
-    var rest = bytes[(colon + 3)...]
-    while rest.count > 1, rest.last == UInt8(ascii: "/") { rest.removeLast() }
-    let host = String(decoding: rest.prefix { $0 != UInt8(ascii: "/") }, as: UTF8.self)
-    let path = rest.drop { $0 != UInt8(ascii: "/") }
-    let scheme = String(decoding: bytes[..<colon], as: UTF8.self).lowercased()
-    switch scheme {
-    case "file": place = try Self.directory(host: host, path: path)
-    case "s3": place = try Self.bucket(host, path: path)
+    var rest: Substring = text[separator.upperBound...]
+    while rest.count > 1, rest.last == "/" { rest.removeLast() }
+    description = text[..<separator.upperBound].lowercased() + rest
+    // A path may have spaces and other characters that a URL must encode.
+    guard let url = URLParts(PercentCoding.encode(description.utf8, keeping: "%:/?#@")) else {
+      throw Self.invalid(
+        "not a valid URL; write %25 for '%', and give credentials and servers in the AWS_* variables"
+      )
+    }
+    switch url.scheme {
+    case "file": place = try Self.directory(url)
+    case "s3": place = try Self.bucket(url)
     default: throw Self.invalid("unsupported scheme; expected file:///DIR or s3://BUCKET/PREFIX")
     }
-    description = "\(scheme)://\(String(decoding: rest, as: UTF8.self))"
   }
 
   /// The decoded path of a `file://` URL.
@@ -65,49 +67,42 @@ package struct ObjectStoreURL: Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  private static func directory(
-    host: String,
-    path: ArraySlice<UInt8>
-  ) throws(ObjectStoreError) -> Place {
-    guard host.isEmpty || host == "localhost", !path.isEmpty else {
+  private static func directory(_ url: URLParts) throws(ObjectStoreError) -> Place {
+    guard url.host.isEmpty || url.host == "localhost", url.user == nil, url.port == nil,
+      !url.path.isEmpty
+    else {
       throw invalid("a file URL needs an absolute path, with three slashes: file:///DIR")
     }
-    return .directory(try decoded(path))
+    return .directory(try decodedPath(of: url))
   }
 
-  private static func bucket(
-    _ name: String,
-    path: ArraySlice<UInt8>
-  ) throws(ObjectStoreError) -> Place {
-    guard !name.contains("@") else {
+  private static func bucket(_ url: URLParts) throws(ObjectStoreError) -> Place {
+    guard url.user == nil else {
       throw invalid(
         "credentials do not belong in the URL; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
       )
     }
-    guard !name.contains(":") else {
+    guard url.port == nil else {
       throw invalid("expected a bucket after s3://; set AWS_ENDPOINT_URL to name a server")
     }
-    let parts = try decoded(path).utf8.split(
+    let parts = try decodedPath(of: url).utf8.split(
       separator: UInt8(ascii: "/"),
       omittingEmptySubsequences: false
     ).dropFirst().map { String(decoding: $0, as: UTF8.self) }
-    guard ObjectName.isComponent(String(name.map { $0 == "_" ? "-" : $0 })) else {
+    guard ObjectName.isComponent(String(url.host.map { $0 == "_" ? "-" : $0 })) else {
       throw invalid("expected a bucket name after s3://, of letters, digits, '-', '.' and '_'")
     }
     guard !parts.contains(where: { ["", ".", ".."].contains($0) }) else {
       throw invalid("the prefix must not contain '//', or '.' or '..' as a folder")
     }
-    return .bucket(name, prefix: parts.map { $0 + "/" }.joined())
+    return .bucket(url.host, prefix: parts.map { $0 + "/" }.joined())
   }
 
-  private static func decoded(_ path: ArraySlice<UInt8>) throws(ObjectStoreError) -> String {
-    guard !path.contains(UInt8(ascii: "?")), !path.contains(UInt8(ascii: "#")) else {
+  private static func decodedPath(of url: URLParts) throws(ObjectStoreError) -> String {
+    guard url.query == nil, url.fragment == nil else {
       throw invalid("a query or fragment is not supported; write %3F for '?' and %23 for '#'")
     }
-    guard let bytes = PercentEncoding.decode(path) else {
-      throw invalid("invalid percent-encoding; write %25 for '%'")
-    }
-    guard let text = String(validating: bytes, as: UTF8.self),
+    guard let text = String(validating: PercentCoding.decode(url.path.utf8), as: UTF8.self),
       !text.unicodeScalars.contains(where: { $0.properties.generalCategory == .control })
     else { throw invalid("the path must be UTF-8 without control characters") }
     return text

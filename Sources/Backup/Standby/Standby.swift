@@ -4,10 +4,13 @@ package import MartletBase
 import MartletFollower
 package import MartletMember
 import MartletMemberFiles
+import MartletMembership
 import MartletObjectStore
+import MartletPeer
 package import MartletProto
 package import MartletRPC
 import MartletReplica
+import MartletStartRules
 import MartletThreads
 import Synchronization
 
@@ -35,6 +38,8 @@ package final class Standby: Sendable {
   /// `forcedWaitMin`.
   private static let forcedSilenceMax = Duration.seconds(5)
   private static let forcedWaitMin = Duration.seconds(2)
+  /// A promotion watches the backup for this long. A primary that is written to uploads every second by default.
+  private static let quietTime: Duration = .seconds(2)
   /// After these times without activity, a standby logs a warning, and no longer counts as following.
   private static let unloggedSilenceMax = Duration.seconds(5)
   private static let stalenessMax = Duration.seconds(10)
@@ -185,11 +190,10 @@ package final class Standby: Sendable {
         "\(StatusKind.backupUnreadable.text): \(failure)"
       )
     }
-    let promotion = Promotion(
-      clusterID: ClusterID(UInt64.random(in: 1 ... .max)),
-      revisionIncrease: request.keepRevision ? 0 : StoredMetadata.newClusterRevisionIncrease
-    )
-    let position = try await commit(promotion, isAwaited)
+    if !request.allowRunningPrimary {
+      try await checkPrimaryHasStopped(watchesBackup: failure == nil, request, isAwaited)
+    }
+    let (promotion, position) = try await commit(keepsRevision: request.keepRevision, isAwaited)
     phase.withLock { $0 = .promoted }
     member.local.logger.notice(
       "promoting the standby",
@@ -203,6 +207,29 @@ package final class Standby: Sendable {
     // The member lets calls in flight finish before it stops.
     member.fatal.fail("the standby was promoted")
     return response
+  }
+
+  private func checkPrimaryHasStopped(
+    watchesBackup: Bool,
+    _ request: Martletpb.PromoteRequest,
+    _ isAwaited: () -> Bool
+  ) async throws(RPCStatus) {
+    let end: RestorePoint? = status.current.available
+    let begin: MonotonicTime = .now
+    let own: MemberID = member.local.memberID
+    let primary: MemberTable = member.local.status.replicatedMembers
+    let ownURLs: [String] = member.local.status.memberList[own]?.peerURLs ?? []
+    let search = await MemberSearch(for: primary.voters, except: ownURLs)
+    let succession = Succession(of: own, replacing: primary, removesOthers: false)
+    let reports: [Succession.Report] = search.states.map { Succession.Report($0) }
+    if let running = succession.predecessor(reports, locked: search.locked) {
+      throw RPCStatus(.failedPrecondition, "\(StatusKind.primaryRuns.text): \(running)")
+    }
+    guard watchesBackup else { return }
+    _ = await Task.pause(for: max(.zero, Self.quietTime - begin.age))
+    _ = try await drain(isForced: request.force, isAwaited)
+    guard status.current.available != end else { return }
+    throw RPCStatus(.failedPrecondition, "\(StatusKind.primaryRuns.text): its backup is growing")
   }
 
   private func checkAwaited(_ isAwaited: () -> Bool) throws(RPCStatus) {
@@ -239,21 +266,26 @@ package final class Standby: Sendable {
 
   /// Stops following, makes the store hold everything that the log does, and records the promotion.
   private func commit(
-    _ promotion: Promotion,
+    keepsRevision: Bool,
     _ isAwaited: () -> Bool
-  ) async throws(RPCStatus) -> StreamPosition {
+  ) async throws(RPCStatus) -> (Promotion, StreamPosition) {
     do {
       let position = try await BlockingWork.run(name: "martlet-promote") { [self] in
         try feed.pauseForPromotion()
       }
       try checkAwaited(isAwaited)
+      let promotion = Promotion(
+        clusterID: ClusterID(UInt64.random(in: 1 ... .max)),
+        revisionIncrease: keepsRevision
+          ? 0 : RevisionRaise.increase(from: position.revision, at: .now)
+      )
       try await BlockingWork.run(name: "martlet-promote") { [record] in
         try record.update {
           $0.promotion = promotion
           $0.promotionTime = .now
         }
       }
-      return position
+      return (promotion, position)
     } catch {
       status.update { $0.isPaused = false }
       if let status = error as? RPCStatus { throw status }

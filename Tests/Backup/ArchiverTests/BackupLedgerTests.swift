@@ -30,9 +30,9 @@ struct BackupLedgerTests {
   }
 
   /// A ledger whose base snapshot at index 20 was verified at second 1000.
-  private func verified(level: FeatureLevel = .safeguards) throws -> BackupLedger {
+  private func verified() throws -> BackupLedger {
     var ledger = try open()
-    ledger.noteVerified(.init(time: 1_000_000, baseIndex: 20), level: level)
+    ledger.noteVerified(.init(time: 1_000_000, baseIndex: 20))
     return ledger
   }
 
@@ -46,7 +46,6 @@ struct BackupLedgerTests {
     ledger.reasonToVerify(
       base: LogIndex(base),
       oldestNeeded: needed.map { LogIndex($0) },
-      level: .safeguards,
       interval: .seconds(interval),
       now: Timestamp(milliseconds: second * 1000)
     )
@@ -63,7 +62,6 @@ struct BackupLedgerTests {
     #expect(reason(ledger, second: 1100) == .age)
     #expect(reason(ledger, second: 900) == .age)
     #expect(reason(ledger, base: 30, needed: 30) == .pruning)
-    #expect(reason(try verified(level: .limits)) == .upgrade)
     #expect(reason(try open(), interval: 0) == nil)
   }
 
@@ -72,13 +70,13 @@ struct BackupLedgerTests {
     ledger.noteFailure("damaged", at: LogIndex(40))
     ledger = try open(after: ledger)
     ledger.noteDoubt("objects are missing", through: LogIndex(30))
-    ledger.noteVerified(.init(baseIndex: 40), level: .safeguards)
+    ledger.noteVerified(.init(baseIndex: 40))
     #expect(ledger.record.doubt == "damaged" && ledger.record.verified?.baseIndex == 20)
     #expect(ledger.needsBase(after: LogIndex(40)) && reason(ledger, base: 40, second: 5000) == nil)
     #expect(
       !ledger.needsBase(after: LogIndex(41)) && reason(ledger, base: 41, interval: 0) == .doubt
     )
-    ledger.noteVerified(.init(time: 1_000_000, baseIndex: 41), level: .safeguards)
+    ledger.noteVerified(.init(time: 1_000_000, baseIndex: 41))
     #expect(ledger.record.failures == 0 && reason(ledger, base: 41) == nil)
   }
 

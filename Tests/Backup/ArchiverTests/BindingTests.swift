@@ -60,7 +60,7 @@ struct BindingTests {
   @Test func anAlarmNeedsOneLaterBase() throws {
     var ledger = try ledger { $0.suspectIndex = 40 }
     #expect(ledger.needsBase(after: LogIndex(39)))
-    ledger.noteVerified(.init(baseIndex: 41), level: .provenance)
+    ledger.noteVerified(.init(baseIndex: 41))
     ledger.noteAlarms(in: .init(suspectIndex: 40))
     #expect(ledger.record.doubt.isEmpty)
   }

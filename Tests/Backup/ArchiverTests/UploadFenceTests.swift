@@ -48,29 +48,4 @@ struct UploadFenceTests {
     #expect(fence.verdict(on: position(11, term: 2), term: Term(2)) == .permitted)
     #expect(fence.verdict(on: position(12, term: 3), term: Term(2)) == .deposed)
   }
-
-  @Test func aLeaderOutwaitsAPredecessorWithoutAFence() {
-    var takeover = UploadTakeover()
-    func verdict(
-      _ term: UInt64,
-      _ level: FeatureLevel,
-      peer: Bool,
-      seconds: Int
-    )
-      -> UploadTakeover.Verdict
-    {
-      takeover.verdict(
-        term: Term(term),
-        level: level,
-        hasUnfencedPeer: peer,
-        age: .seconds(seconds)
-      )
-    }
-    #expect(verdict(1, .limits, peer: false, seconds: 0) == .beginAfterApplied)
-    #expect(verdict(2, .limits, peer: true, seconds: 8) == .wait)
-    #expect(verdict(2, .limits, peer: true, seconds: 9) == .beginAfterApplied)
-    #expect(verdict(3, .limits, peer: true, seconds: 0) == .wait)
-    #expect(verdict(3, .safeguards, peer: false, seconds: 1) == .beginAfterApplied)
-    #expect(verdict(4, .safeguards, peer: false, seconds: 0) == .begin)
-  }
 }

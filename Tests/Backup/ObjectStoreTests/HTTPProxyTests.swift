@@ -24,6 +24,12 @@ import Testing
     )
   }
 
+  @Test func aPasswordNeedsNoEncoding() throws {
+    let selected = try proxy(["https_proxy": #"http://corp\me:p@^#?[:%40%ff@p"#])
+    #expect(selected?.user == Array(#"corp\me"#.utf8))
+    #expect(selected?.password == Array("p@^#?[:@".utf8) + [0xFF])
+  }
+
   @Test(
     arguments: [
       ("*", "a", true), ("x, .Example.com", "s3.example.com", true),

@@ -7,6 +7,7 @@ package struct BasePolicy: Sendable {
     case first = "the history has none"
     case gap = "entries are missing after the last one"
     case unreadable = "the last one is damaged or has another key"
+    case formerKey = "the last one does not carry an earlier key"
     case doubt = "the backup is in doubt until a new one is verified"
     case longLog = "replaying the log would take longer than loading a new one"
     case age = "the last one is old"
@@ -23,6 +24,8 @@ package struct BasePolicy: Sendable {
     package var replayCost: Int
     /// See `BackupLedger.needsBase`.
     package var isInDoubt = false
+    /// See `KeyChain.needsBase`.
+    package var lacksKeys: Bool = false
     /// Whether these segments make no revision, as when they have only heartbeats.
     package var isIdle = false
 
@@ -62,6 +65,7 @@ package struct BasePolicy: Sendable {
     guard let chain else { return .first }
     guard chain.isComplete else { return .gap }
     guard chain.isReadable else { return .unreadable }
+    guard !chain.lacksKeys else { return .formerKey }
     guard !chain.isInDoubt else { return .doubt }
     if chain.replayCost >= max(chain.base.bytes, Self.replayCostMin) { return .longLog }
     if chain.isIdle, chain.replayCost >= Self.idleReplayCostMax { return .age }

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletFiles
 import MartletFlags
 import MartletHTTPClient
@@ -52,10 +53,10 @@ struct RoleClient {
       "Action": "AssumeRoleWithWebIdentity", "Version": "2011-06-15", "RoleArn": role,
       "RoleSessionName": sessionName, "WebIdentityToken": token,
     ]
-    let form = fields.map { "\($0)=\(PercentEncoding.encode($1))" }.joined(separator: "&")
+    let form = fields.map { "\($0)=\(PercentCoding.encode($1.utf8))" }.joined(separator: "&")
     var request = HTTPRequest(method: "POST", target: provider.target, body: Array(form.utf8))
     request.headers["Content-Type"] = "application/x-www-form-urlencoded"
-    return try RoleGrant(xml: send(request, hiding: [token, PercentEncoding.encode(token)]))
+    return try RoleGrant(xml: send(request, hiding: [token, PercentCoding.encode(token.utf8)]))
   }
 
   /// Uses IMDSv2, and never falls back to requests without a token.
@@ -101,12 +102,12 @@ struct RoleClient {
   private static func readToken(_ path: String) throws(S3Failure) -> String {
     let bytes: [UInt8]
     do {
-      bytes = try OpenFile(reading: path).read(bytesMax: bytesMax + 1)
+      bytes = try EditedFile.decoded(try OpenFile(reading: path).read(bytesMax: bytesMax + 1))
     } catch {
       // The file may be in the middle of its replacement.
       throw S3Failure(description: "cannot read the token: \(error)", isTransient: true)
     }
-    return try line(EditedFile.decoded(bytes), of: "the token in \(path)")
+    return try line(bytes, of: "the token in \(path)")
   }
 
   /// The text without white space around it, if that is safe in a request's head.

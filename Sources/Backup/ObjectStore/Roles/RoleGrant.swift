@@ -1,3 +1,4 @@
+import FoundationEssentials
 import MartletBase
 import MartletFlags
 import MartletHTTPClient
@@ -9,6 +10,13 @@ struct RoleGrant {
   private static let transientCodes: Set<String> = [
     "IDPCommunicationError", "InvalidIdentityToken",
   ]
+
+  /// A field of a JSON response. Values other than texts are ignored.
+  private struct Field: Decodable {
+    let text: String?
+
+    init(from decoder: any Decoder) { text = try? String(from: decoder) }
+  }
 
   let credentials: S3Credentials
   let expiry: Timestamp
@@ -22,11 +30,11 @@ struct RoleGrant {
 
   /// Parses a response of a container's agent or of the instance metadata service.
   init(json body: [UInt8], hiding secrets: [String]) throws(S3Failure) {
-    let object = try? JSONObject(body)
-    if let code = try? object?.text("Code"), code != "Success" {
+    let object = try? JSONDocument.decode([String: Field].self, from: body)
+    if let code = object?["Code"]?.text, code != "Success" {
       throw Self.refusal(ResponseHead(status: 200), body, hiding: secrets)
     }
-    try self.init(tokenField: "Token") { try? object?.text($0) }
+    try self.init(tokenField: "Token") { object?[$0]?.text }
   }
 
   private init(tokenField: String, field: (String) -> String?) throws(S3Failure) {
@@ -39,12 +47,10 @@ struct RoleGrant {
     let secret = try required("SecretAccessKey")
     let token = try required(tokenField)
     let time = try required("Expiration")
-    // The parser is made for the past, and also accepts durations and times without a date.
-    let latest = Timestamp(milliseconds: .max).milliseconds
-    guard time.dropFirst(4).hasPrefix("-"),
-      let milliseconds = try? PointInTime.parse(time, now: latest, zone: { _ in 0 })
-    else { throw .invalidResponse("Expiration is not a time") }
-    expiry = Timestamp(milliseconds: milliseconds)
+    guard let date = try? Date(time, strategy: .iso8601) else {
+      throw .invalidResponse("Expiration is not a time")
+    }
+    expiry = Timestamp(milliseconds: Int64(date.timeIntervalSince1970 * 1000))
     do {
       credentials = try S3Credentials(
         keyID: keyID,
@@ -64,8 +70,8 @@ struct RoleGrant {
     if let root = XMLElement.parse(body) {
       let error = root.all("Error").first ?? root
       parts = ["Code", "Message"].compactMap { error[$0] }
-    } else if let object = try? JSONObject(body) {
-      parts = ["Code", "code", "Message", "message"].compactMap { try? object.text($0) }
+    } else if let object = try? JSONDocument.decode([String: Field].self, from: body) {
+      parts = ["Code", "code", "Message", "message"].compactMap { object[$0]?.text }
     } else if !body.contains(where: { "<{".utf8.contains($0) }) {
       parts = [TextList.trimmed(String(decoding: body, as: UTF8.self))]
     }

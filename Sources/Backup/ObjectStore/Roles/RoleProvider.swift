@@ -1,6 +1,7 @@
 import MartletBase
 import MartletHTTPClient
 import MartletTLS
+import MartletURLs
 
 /// The service that issues the credentials of the machine's role, according to the `AWS_*` variables. It has no I/O.
 struct RoleProvider {
@@ -71,13 +72,10 @@ struct RoleProvider {
     let path = variable(relativeName)
     guard path?.hasPrefix("/") != false else { throw invalid("\(relativeName) must begin with /") }
     let name = path == nil ? "AWS_CONTAINER_CREDENTIALS_FULL_URI" : relativeName
-    guard let url = path.map({ "http://\(ecsHost)\($0)" }) ?? variable(name) else { return nil }
-    guard url.utf8.allSatisfy({ (0x21...0x7e).contains($0) }) else {
-      throw invalid("\(name) must be printable ASCII without spaces")
+    guard let text = path.map({ "http://\(ecsHost)\($0)" }) ?? variable(name) else { return nil }
+    guard let url = URLParts(text), url.isHTTP, url.user == nil, let server = HTTPOrigin(url) else {
+      throw invalid("\(name) must give a valid http or https URL, without a user name")
     }
-    let afterScheme = url[(url.firstRange(of: "://")?.upperBound ?? url.startIndex)...]
-    let rest = afterScheme.drop { !"/?#".contains($0) }
-    let (server, _) = try S3Endpoint.split(String(url[..<rest.startIndex]), from: name)
     guard server.isSecure || isLocal(server.host) else {
       throw invalid("\(name) must use https, a loopback address, or the agent of ECS or EKS")
     }
@@ -87,7 +85,7 @@ struct RoleProvider {
         token: variable("AWS_CONTAINER_AUTHORIZATION_TOKEN")
       ),
       server: server,
-      target: (rest.hasPrefix("/") ? "" : "/") + rest.prefix { $0 != "#" }
+      target: (url.path.isEmpty ? "/" : url.path) + (url.query.map { "?\($0)" } ?? "")
     )
   }
 

@@ -6,9 +6,9 @@ enum CredentialsFile {
   static func values(of profile: String, in text: String) -> [String: String] {
     var section: String = ""
     var values: [String: String] = [:]
-    // Concatenated files have byte order marks in the middle.
-    for line in text.split(whereSeparator: { $0.isNewline || $0 == "\u{FEFF}" }) {
-      let line: String = TextList.trimmed(line)
+    for line in text.split(whereSeparator: \.isNewline) {
+      // Pasting and concatenation leave invisible characters before a line.
+      let line: String = TextList.trimmed(line.drop { !$0.isASCII })
       if line.hasPrefix("[") {
         section = TextList.trimmed(line.dropFirst().prefix { $0 != "]" })
       } else if section == profile, let separator = line.firstIndex(where: "=:".contains) {

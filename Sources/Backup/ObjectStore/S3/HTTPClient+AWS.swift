@@ -10,8 +10,6 @@ extension HTTPClient {
   ) throws(ObjectStoreError) -> HTTPClient {
     var tls = ClientTLSSettings()
     tls.authoritiesFile = caFile ?? ""
-    // Release 0.3.0 accepted such certificates, so an upgrade would otherwise stop the backup.
-    tls.acceptsCommonNameAsHost = true
     tls.names.authoritiesFile = "a file, and set AWS_CA_BUNDLE to its path"
     do {
       return try HTTPClient(server, through: proxy, tls: tls)

@@ -1,7 +1,7 @@
 /// Provides the credentials for requests: an access key if there is one, and otherwise those of the machine's role.
 ///
-/// Amazon's SDKs prefer a web identity to the credentials file. Here the file wins, so that an upgrade from a release
-/// without roles does not change a member's identity.
+/// Amazon's SDKs prefer a web identity to the credentials file. Here the file wins, so that a member keeps its identity
+/// when its machine gets a role.
 enum S3CredentialSource {
   case key(AccessKeySource)
   case role(RoleSession)

@@ -1,6 +1,8 @@
+import MartletBase
 import MartletFiles
 import MartletHTTPClient
 import MartletTLS
+import MartletURLs
 
 /// The endpoint for a bucket's requests, according to the `AWS_*` variables.
 struct S3Endpoint {
@@ -22,7 +24,7 @@ struct S3Endpoint {
       names.compactMap { name in variable(name).map { (name, $0) } }.first
     }
     let (source, region) = first("AWS_REGION", "AWS_DEFAULT_REGION") ?? ("", "us-east-1")
-    guard region.utf8.count <= 64, PercentEncoding.encode(region) == region else {
+    guard region.utf8.count <= 64, PercentCoding.encode(region.utf8) == region else {
       throw ObjectStoreError(.configuration, "\(source) must be a region such as eu-west-1")
     }
     self.bucket = bucket
@@ -88,20 +90,18 @@ struct S3Endpoint {
 
   /// Returns the server and the path, without a slash at its end. `name` is the variable, for errors.
   static func split(
-    _ url: String,
+    _ text: String,
     from name: String
   ) throws(ObjectStoreError) -> (HTTPOrigin, String) {
-    let scheme = ["http://", "https://"].first { url.lowercased().hasPrefix($0) }
-    let parts = url.dropFirst(scheme?.count ?? 0).split(separator: "/")
-    guard let scheme, let authority = parts.first,
-      let server = HTTPOrigin(isSecure: scheme == "https://", authority: authority),
-      parts.dropFirst().allSatisfy({ PercentEncoding.encode(String($0)) == $0 })
+    guard let url = URLParts(text), url.isHTTP, let server = HTTPOrigin(url), url.user == nil,
+      url.query == nil, url.fragment == nil,
+      PercentCoding.encode(url.path.utf8, keeping: "/") == url.path
     else {
       throw ObjectStoreError(
         .configuration,
         "\(name) must have the form https://HOST[:PORT] or http://HOST[:PORT]"
       )
     }
-    return (server, parts.dropFirst().map { "/\($0)" }.joined())
+    return (server, url.path.split(separator: "/").map { "/\($0)" }.joined())
   }
 }

@@ -15,9 +15,9 @@ struct S3Signer {
     /// Encodes `path` and `query`. S3 does not normalize paths.
     init(path: String, query: [String: String]) {
       let parameters = query.map {
-        (PercentEncoding.encode($0.key), PercentEncoding.encode($0.value))
+        (PercentCoding.encode($0.key.utf8), PercentCoding.encode($0.value.utf8))
       }
-      self.path = PercentEncoding.encode(path, keepingSlashes: true)
+      self.path = PercentCoding.encode(path.utf8, keeping: "/")
       self.query = parameters.sorted { $0.0 < $1.0 }.map { "\($0.0)=\($0.1)" }.joined(
         separator: "&"
       )
@@ -37,7 +37,7 @@ struct S3Signer {
   ) throws -> [String: String] {
     let instant: String = String(time.description.prefix(19)).filter { !"-:".contains($0) } + "Z"
     let scope = [String(instant.prefix(8)), region, "s3", "aws4_request"]
-    let bodyHash = Self.hex(Digest.of(body, .sha256))
+    let bodyHash = Hex.encode(Digest.of(body, .sha256))
     var headers = headers
     headers["x-amz-content-sha256"] = bodyHash
     headers["x-amz-date"] = instant
@@ -53,7 +53,7 @@ struct S3Signer {
     let request = [method, target.path, target.query, lines, names, bodyHash].joined(
       separator: "\n"
     )
-    let requestHash = Self.hex(Digest.of(Array(request.utf8), .sha256))
+    let requestHash = Hex.encode(Digest.of(Array(request.utf8), .sha256))
     let scopeText = scope.joined(separator: "/")
     let statement = ["AWS4-HMAC-SHA256", instant, scopeText, requestHash].joined(separator: "\n")
 
@@ -64,11 +64,7 @@ struct S3Signer {
     }
     headers["Authorization"] =
       "AWS4-HMAC-SHA256 Credential=\(credentials.keyID)/\(scopeText), SignedHeaders=\(names), "
-      + "Signature=\(Self.hex(code))"
+      + "Signature=\(Hex.encode(code))"
     return headers
-  }
-
-  private static func hex(_ bytes: [UInt8]) -> String {
-    bytes.map { String(Int($0) + 256, radix: 16).dropFirst() }.joined()
   }
 }

@@ -1,12 +1,6 @@
+import FoundationEssentials
+import MartletBase
 import MartletHTTPClient
-
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#else
-import Darwin
-#endif
 
 extension S3Store {
   /// A page may be empty, or have only foreign keys. This many in a row mean that the listing will not end.
@@ -75,7 +69,7 @@ extension S3Store {
 
   func removeAbandonedUploads(_ folder: String, olderThan age: Duration) throws {
     let folder = try ObjectName.prefix(of: folder)
-    let limit = time(nil) - Int(age.components.seconds)
+    let limit = Int(Date.now.timeIntervalSince1970) - Int(age.components.seconds)
     var query = ["uploads": "", "prefix": prefix + folder]
     for _ in 0..<Self.uploadPagesMax {
       let page = try fetch("ListMultipartUploadsResult", query)
@@ -141,10 +135,9 @@ extension S3Store {
   private func name(ofKey key: String?, in page: XMLElement) throws -> String {
     let bytes = Array((key ?? "").utf8)
     var readings = [bytes]
-    if page["EncodingType"] == "url" {
+    if page["EncodingType"] == "url", PercentCoding.invalidEscape(in: bytes) == nil {
       // Amazon encodes a space as "+", other servers as "%20", and some leave certain fields unencoded.
-      let spaced = bytes.map { $0 == UInt8(ascii: "+") ? UInt8(ascii: " ") : $0 }
-      readings = [spaced, bytes].compactMap { PercentEncoding.decode($0[...]) } + readings
+      readings = [PercentCoding.decode(bytes, isForm: true), PercentCoding.decode(bytes), bytes]
     }
     guard key != nil, let match = readings.first(where: { $0.starts(with: prefix.utf8) }) else {
       throw invalidListing("the key \(S3Failure.quote(key ?? "")) is outside the prefix")
@@ -160,15 +153,6 @@ extension S3Store {
 
   /// Converts a time such as `2026-12-25T10:15:00.000Z` to seconds since 1970.
   private static func seconds(_ text: String) -> Int? {
-    let fields = text.split { !$0.isNumber }.prefix(6).compactMap { Int16($0).map { Int32($0) } }
-    guard fields.count == 6, text.hasSuffix("Z") else { return nil }
-    var time = tm()
-    time.tm_year = fields[0] - 1900
-    time.tm_mon = fields[1] - 1
-    time.tm_mday = fields[2]
-    time.tm_hour = fields[3]
-    time.tm_min = fields[4]
-    time.tm_sec = fields[5]
-    return timegm(&time)
+    try? Int(Date(text, strategy: .iso8601).timeIntervalSince1970)
   }
 }
