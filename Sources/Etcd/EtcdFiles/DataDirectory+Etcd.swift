@@ -8,7 +8,7 @@ package import MartletMemberFiles
 //     database transaction 1234
 //
 // with the number of the last change of etcd's database. `member/ETCD-FILES` repeats that line,
-// followed by an `EtcdFileList`; earlier releases do not write it. If the directory has a file of
+// followed by an `EtcdFileList`. If the directory has a file of
 // etcd that is not in the list, it is rejected: the member does not have what was written to etcd,
 // and etcd does not have what was written to the member.
 extension DataDirectory {
@@ -112,7 +112,7 @@ extension DataDirectory {
       for file in files where try !list.contains(file) { throw .etcdWentOn(path, file: file) }
       return
     }
-    // An earlier release has taken the directory over. A defragmentation lowers the number.
+    // Without a list, only the database can be compared. A defragmentation lowers the number.
     let database = Self.etcdDatabase(path: path)
     guard Self.lacksEtcdDatabase(path: path) || etcdTransaction == transaction else {
       throw .etcdWentOn(path, file: database)

@@ -67,11 +67,8 @@ struct DatabaseContent {
   func records(of bucket: String, from count: Int, newest: Int64) -> [Record] {
     if bucket == EtcdBucket.lease {
       return leases.dropFirst(count).prefix(Self.leasesMax).map { lease in
-        let message = Leasepb.Lease(
-          id: lease.id.rawValue,
-          ttl: lease.grantedSeconds,
-          remainingTTL: lease.remainingSeconds
-        )
+        // Without the remaining time: etcd clears that only if its checkpoints are on, and otherwise renews the lease for no longer.
+        let message = Leasepb.Lease(id: lease.id.rawValue, ttl: lease.grantedSeconds)
         return (etcdBytes(lease.number), message.encoded())
       }
     }

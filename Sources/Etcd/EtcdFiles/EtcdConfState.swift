@@ -4,20 +4,22 @@ import MartletRaft
 
 /// The Raft configuration in the JSON form that etcd 3.5 stores.
 struct EtcdConfState {
+  private struct Fields: Decodable {
+    let voters: [UInt64]?
+    let learners: [UInt64]?
+  }
+
   let state: ConfState
 
   init(_ state: ConfState) {
     self.state = state
   }
 
-  /// A list of member IDs that is missing or invalid counts as empty.
+  /// An invalid record has no members.
   init(decoding bytes: UnsafeRawBufferPointer) {
-    let json = try? JSONObject(Array(bytes))
-    func list(_ name: String) -> [MemberID] {
-      let ids: [UInt64]? = try? json?.integers(name)
-      return (ids ?? []).sorted().map { MemberID($0) }
-    }
-    state = ConfState(voters: list("voters"), learners: list("learners"))
+    let fields: Fields? = try? JSONDocument.decode(Fields.self, from: bytes)
+    func list(_ ids: [UInt64]?) -> [MemberID] { (ids ?? []).sorted().map { MemberID($0) } }
+    state = ConfState(voters: list(fields?.voters), learners: list(fields?.learners))
   }
 
   var encoded: [UInt8] {

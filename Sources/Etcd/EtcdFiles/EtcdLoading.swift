@@ -89,20 +89,21 @@ package struct EtcdLoading {
     )
   }
 
-  /// The records that only Martlet writes into a snapshot, with the feature level that they need.
+  /// The records that only Martlet writes into a snapshot, with the lowest feature level that has them. Members that
+  /// restore one snapshot must store the same level, whichever release they run. Their leader raises it.
   private func ownRecords() throws(MigrationError) -> MetadataChanges {
     var records: MetadataChanges = []
     var level: FeatureLevel?
     if let ranges = content.rangeCompactions {
       records.append((RangeCompaction.metadataKey, ranges))
-      level = .rangeCompactions
+      level = FeatureLevel(2)
     }
     // A take-over drops the tables: a limit, for example, could reject writes in etcd's log that etcd has acknowledged.
     for record in EtcdKey.martletRecords where continuesAt == nil {
       guard let value = content.tables[record.key] else { continue }
       guard record.isValid(value) else { throw .undecodable(record.subject, in: path) }
       records.append((record.metadataKey, value))
-      level = max(level ?? .initial, record.level)
+      level = max(level ?? record.level, record.level)
     }
     if let level {
       records.append((FeatureLevel.Requirement.metadataKey, level.requirement.encoded()))

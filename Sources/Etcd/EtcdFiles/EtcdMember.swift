@@ -5,6 +5,16 @@ import MartletMembership
 /// A member in the JSON form that etcd stores. The key of the record is the member's ID in hexadecimal
 /// digits.
 struct EtcdMember {
+  /// The fields of a member. Each of etcd's records and log entries has some of them.
+  struct Fields: Decodable {
+    let id: UInt64?
+    let name: String?
+    let peerURLs: [String]?
+    let clientURLs: [String]?
+    let isLearner: Bool?
+    let isPromote: Bool?
+  }
+
   let member: Member
 
   init(_ member: Member) {
@@ -13,16 +23,16 @@ struct EtcdMember {
 
   /// Returns nil when the bytes are not a valid member.
   init?(_ bytes: UnsafeRawBufferPointer) {
-    guard let json = try? JSONObject(Array(bytes)), let id: UInt64 = try? json.integer("id"),
-      let member = try? Member(
-        id: MemberID(id),
-        name: json.text("name") ?? "",
-        peerURLs: json.texts("peerURLs") ?? [],
-        clientURLs: json.texts("clientURLs") ?? [],
-        isLearner: json.bool("isLearner") ?? false
-      )
-    else { return nil }
-    self.member = member
+    guard let fields = try? JSONDocument.decode(Fields.self, from: bytes), let id = fields.id else {
+      return nil
+    }
+    member = Member(
+      id: MemberID(id),
+      name: fields.name ?? "",
+      peerURLs: fields.peerURLs ?? [],
+      clientURLs: fields.clientURLs ?? [],
+      isLearner: fields.isLearner ?? false
+    )
   }
 
   var encoded: [UInt8] {

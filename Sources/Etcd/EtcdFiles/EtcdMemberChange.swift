@@ -28,16 +28,17 @@ enum EtcdMemberChange: Equatable {
       self = membership(.remove)
       return
     }
-    guard let json = try? JSONObject(message.context),
-      let isPromotion = try? json.bool("isPromote") ?? false,
-      let peerURLs = try? json.texts("peerURLs") ?? [],
-      let name = try? json.text("name") ?? ""
+    guard let fields = try? JSONDocument.decode(EtcdMember.Fields.self, from: message.context)
     else { return nil }
+    let peerURLs: [String] = fields.peerURLs ?? []
     switch kind {
-    case .addVoter where isPromotion: self = membership(.promote)
+    case .addVoter where fields.isPromote == true: self = membership(.promote)
     case .updateNode: self = membership(.update(peerURLs: peerURLs))
     default:
-      self = membership(.add(peerURLs: peerURLs, isLearner: kind == .addLearner), name: name)
+      self = membership(
+        .add(peerURLs: peerURLs, isLearner: kind == .addLearner),
+        name: fields.name ?? ""
+      )
     }
   }
 

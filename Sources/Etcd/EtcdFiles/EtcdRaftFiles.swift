@@ -43,7 +43,7 @@ package struct EtcdRaftFiles {
   }
 
   private static func name(_ numbers: UInt64...) -> String {
-    numbers.map { String(UInt128($0) | 1 << 64, radix: 16).dropFirst() }.joined(separator: "-")
+    numbers.map { Hex.encode($0) }.joined(separator: "-")
   }
 
   /// Each record has the checksum of all data so far. Its frame is its length, whose top byte marks a padding to 8 bytes.

@@ -74,9 +74,8 @@ enum EtcdRequest {
     if parts.first == "1" || parts.first == "2" { return .v2Keys }
     guard request.method == "PUT", parts.count == 4, parts[0] == "0", parts[1] == "members",
       parts[3] == "attributes", let id = UInt64(parts[2], radix: 16), id != 0,
-      let json = try? JSONObject(request.value), let name = try? json.text("name") ?? "",
-      let clientURLs = try? json.texts("clientURLs") ?? []
+      let fields = try? JSONDocument.decode(EtcdMember.Fields.self, from: request.value)
     else { return .none }
-    return .attributes(MemberID(id), name: name, clientURLs: clientURLs)
+    return .attributes(MemberID(id), name: fields.name ?? "", clientURLs: fields.clientURLs ?? [])
   }
 }

@@ -69,7 +69,7 @@ struct EtcdSnapshotFile {
       voters: (mark.confState?.voters ?? []).sorted().map { MemberID($0) },
       learners: (mark.confState?.learners ?? []).sorted().map { MemberID($0) }
     )
-    do throws(JSONObject.Mismatch) {
+    do throws(JSONMismatch) {
       try read(JSONObject(snapshot.data))
     } catch {
       return nil
@@ -91,30 +91,28 @@ struct EtcdSnapshotFile {
     return try? Raftpb.Snapshot(decoding: data)
   }
 
-  private mutating func read(_ store: JSONObject) throws(JSONObject.Mismatch) {
-    guard let root = try store.object("Root") else { throw JSONObject.Mismatch() }
+  private mutating func read(_ store: JSONObject) throws(JSONMismatch) {
+    guard let root = try store.object("Root") else { throw JSONMismatch() }
     let system = try Self.child("0", of: root)
     for (name, node) in try Self.children(of: Self.child("members", of: system)) {
       guard let id = UInt64(name, radix: 16), id != 0,
         let raft = try Self.child("raftAttributes", of: node)?.text("Value")
-      else { throw JSONObject.Mismatch() }
-      let raftAttributes = try JSONObject(Array(raft.utf8))
-      let own = try Self.child("attributes", of: node)?.text("Value")
-      let attributes = try own.map { text throws(JSONObject.Mismatch) in
-        try JSONObject(Array(text.utf8))
-      }
+      else { throw JSONMismatch() }
+      let own = try Self.child("attributes", of: node)?.text("Value") ?? "{}"
+      let raftAttributes = try JSONDocument.decode(EtcdMember.Fields.self, from: raft.utf8)
+      let attributes = try JSONDocument.decode(EtcdMember.Fields.self, from: own.utf8)
       members.append(
         Member(
           id: MemberID(id),
-          name: try attributes?.text("name") ?? "",
-          peerURLs: try raftAttributes.texts("peerURLs") ?? [],
-          clientURLs: try attributes?.texts("clientURLs") ?? [],
-          isLearner: try raftAttributes.bool("isLearner") ?? false
+          name: attributes.name ?? "",
+          peerURLs: raftAttributes.peerURLs ?? [],
+          clientURLs: attributes.clientURLs ?? [],
+          isLearner: raftAttributes.isLearner ?? false
         )
       )
     }
     for (name, _) in try Self.children(of: Self.child("removed_members", of: system)) {
-      guard let id = UInt64(name, radix: 16), id != 0 else { throw JSONObject.Mismatch() }
+      guard let id = UInt64(name, radix: 16), id != 0 else { throw JSONMismatch() }
       removedIDs.append(MemberID(id))
     }
     hasV2Keys = try !Self.children(of: Self.child("1", of: root)).isEmpty
@@ -124,7 +122,7 @@ struct EtcdSnapshotFile {
 
   private static func children(
     of node: JSONObject?
-  ) throws(JSONObject.Mismatch) -> [(String, JSONObject)] {
+  ) throws(JSONMismatch) -> [(String, JSONObject)] {
     guard let children = try node?.object("Children") else { return [] }
     return try children.objects()
   }
@@ -132,7 +130,7 @@ struct EtcdSnapshotFile {
   private static func child(
     _ name: String,
     of node: JSONObject?
-  ) throws(JSONObject.Mismatch) -> JSONObject? {
+  ) throws(JSONMismatch) -> JSONObject? {
     try node?.object("Children")?.object(name)
   }
 }

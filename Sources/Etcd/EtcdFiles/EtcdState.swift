@@ -131,9 +131,7 @@ struct EtcdState {
     let canCatchUp: Bool = input.fold.firstIndex == LogIndex(1) && input.applied > .zero
     guard input.fold.snapshot.index > input.applied, !canCatchUp else { return input }
     // A snapshot of the leader had been received, and had not replaced the database yet.
-    let digits = String(input.fold.snapshot.index.rawValue, radix: 16)
-    let received =
-      "\(snapDirectory)/\(String(repeating: "0", count: 16 - digits.count))\(digits).snap.db"
+    let received = "\(snapDirectory)/\(Hex.encode(input.fold.snapshot.index.rawValue)).snap.db"
     guard try !EtcdRecoveryInput.isMissingOrEmpty(received) else {
       throw MigrationError.file(
         path: database,

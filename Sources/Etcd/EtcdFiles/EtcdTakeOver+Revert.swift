@@ -49,6 +49,7 @@ extension EtcdTakeOver {
     }
     let database: String = DataDirectory.etcdDatabase(path: dataDirectory)
     let retired: String = DataDirectory.retiredEtcdDatabase(path: dataDirectory)
+    StoreLink(dataDirectory: dataDirectory).removePlaceholder()
     if StoreLink(dataDirectory: dataDirectory).exists || !Files.isTaken(database) {
       try Files.exists(retired) ? Files.move(retired, to: database) : RecordFile(database).remove()
       try Files.syncDirectory(Files.parent(of: database))

@@ -10,7 +10,7 @@ import MartletMembership
 import MartletProto
 import MartletRaft
 package import MartletRepair
-package import MartletReplica
+import MartletReplica
 package import MartletStorage
 
 /// Converts the data directory of a stopped etcd to that of a Martlet member, in place.
@@ -38,20 +38,11 @@ package struct EtcdTakeOver {
   package struct Source {
     let state: EtcdState
     let v2: EtcdV2Copy
-    let level: FeatureLevel
 
     package var members: KnownMembers {
       KnownMembers(memberID: state.owner.memberID, table: state.members, logLocation: "")
     }
     package var databaseBytes: Int { state.file?.usedBytes ?? 0 }
-
-    /// The store will not be smaller. This reads all keys.
-    package var storeBytesMin: Int {
-      var bytes: Int = 0
-      guard level == .initial, let keys = state.content.keys else { return 0 }
-      try? state.file?.forEach(in: keys) { bytes += $0.value.count }
-      return bytes
-    }
   }
 
   /// The result of a take-over.
@@ -150,8 +141,7 @@ package struct EtcdTakeOver {
       )
       try state.names.requireNoCollision()
       let v2 = try EtcdV2Copy(of: state, snapDirectory: "\(dataDirectory)/member/snap", report)
-      let count: Int = newClusterPeerURLs == nil ? state.members.members.count : 1
-      return Source(state: state, v2: v2, level: Self.level(memberCount: count))
+      return Source(state: state, v2: v2)
     }
   }
 
@@ -252,16 +242,10 @@ package struct EtcdTakeOver {
       .map { "\(directory.databasePath)/\($0)" }
   }
 
-  /// A member with peers begins in the format that every release reads.
-  package static func level(memberCount: Int) -> FeatureLevel {
-    memberCount == 1 ? .supported : .initial
-  }
-
   /// For the store that a conversion writes.
-  package static func options(at level: FeatureLevel, key: SecretKey?) -> LMDBStorage.Options {
+  package static func options(key: SecretKey?) -> LMDBStorage.Options {
     var options = LMDBStorage.Options()
     options.syncsCommits = false
-    options.encoding = StoreEncoding(at: level)
     options.encoding.key = key
     return options
   }
@@ -273,9 +257,8 @@ package struct EtcdTakeOver {
   ) throws -> Summary {
     let state = source.state
     let owner = source.state.owner
-    let level = source.level
     var v2: EtcdV2Copy = source.v2
-    let options: LMDBStorage.Options = Self.options(at: level, key: directory.dataKey)
+    let options: LMDBStorage.Options = Self.options(key: directory.dataKey)
     let base = try LMDBStorage(path: directory.databaseFile, options: options)
     defer { base.close() }
     var loading = EtcdLoading(state.content, in: state.file, path: state.databasePath)
@@ -307,11 +290,7 @@ package struct EtcdTakeOver {
     v2.revision = summary.revision
     // This also syncs the directory, and with it the name of the store.
     try v2.write(in: directory.databasePath, key: directory.dataKey)
-    try directory.writeIdentity(
-      memberID: owner.memberID,
-      clusterID: owner.clusterID,
-      format: Int(level.number)
-    )
+    try directory.writeIdentity(memberID: owner.memberID, clusterID: owner.clusterID)
     return summary
   }
 

@@ -37,7 +37,7 @@ extension EtcdV2Copy {
   ) throws -> EtcdV2Store {
     let snapshot = try EtcdSnapshotFile.newest(in: snapDirectory, notAbove: state.applied.index)
     let store = EtcdV2Store()
-    do throws(JSONObject.Mismatch) {
+    do throws(JSONMismatch) {
       if let json = snapshot?.v2Store { try store.load(json) }
     } catch {
       throw MigrationError.file(

@@ -1,6 +1,7 @@
 import MartletBase
 package import MartletCrypto
 import MartletFiles
+import MartletInternalProto
 import MartletMVCC
 import MartletMemberFiles
 import MartletProto
@@ -8,11 +9,7 @@ import MartletProto
 /// The keys of etcd's v2 store as of the end of one member's log. They stay in a file beside the member's store until the
 /// cluster has imported them.
 ///
-/// The file is a protobuf message, followed by its CRC-32C in 4 bytes, little endian:
-///
-///     1 lastTerm, 2 lastIndex, 3 index, 4 revision, 5 isSettled
-///     6 repeated: 1 path, 2 value, 3 expiration, 4 createdIndex, 5 modifiedIndex, 6 whether it is a directory
-///
+/// The file is a `martletpb.V2Copy`, followed by its CRC-32C in 4 bytes, little endian.
 /// With a data key, a message that has nodes is replaced by a zero byte and the sealed message.
 package struct EtcdV2Copy: Sendable {
   package struct Node: Sendable {
@@ -92,55 +89,46 @@ package struct EtcdV2Copy: Sendable {
   private static func cipher(_ key: SecretKey) -> Cipher { Cipher(key.derived(for: fileName)) }
 
   private func encode(into writer: inout ByteWriter) {
-    writer.append(field: 1, varint: lastTerm)
-    writer.append(field: 2, varint: lastIndex)
-    writer.append(field: 3, varint: index)
-    writer.append(field: 4, varint: revision)
-    writer.append(field: 5, varint: UInt64(isSettled ? 1 : 0))
-    var fields = ByteWriter()
-    for node in nodes {
-      fields.removeAll()
-      node.path.withUnsafeBytes { fields.append(field: 1, content: $0) }
-      node.value?.withUnsafeBytes { fields.append(field: 2, content: $0) }
-      fields.append(field: 3, varint: node.expiration)
-      fields.append(field: 4, varint: node.createdIndex)
-      fields.append(field: 5, varint: node.modifiedIndex)
-      fields.append(field: 6, varint: UInt64(node.value == nil ? 1 : 0))
-      writer.append(field: 6, content: fields.bytes)
-    }
+    let message = Martletpb.V2Copy(
+      lastTerm: lastTerm,
+      lastIndex: lastIndex,
+      index: index,
+      revision: revision,
+      isSettled: isSettled,
+      nodes: nodes.map { node in
+        Martletpb.V2CopyNode(
+          path: node.path,
+          value: node.value ?? [],
+          expiration: node.expiration,
+          createdIndex: node.createdIndex,
+          modifiedIndex: node.modifiedIndex,
+          isDirectory: node.value == nil
+        )
+      }
+    )
+    message.encode(into: &writer)
   }
 
   private static func decode(_ bytes: UnsafeRawBufferPointer) throws(DecodeError) -> EtcdV2Copy {
-    var copy = EtcdV2Copy()
-    var scanner = WireScanner(bytes)
-    while let field = try scanner.next() {
-      switch (field.number, field.value) {
-      case (1, .varint(let number)): copy.lastTerm = number
-      case (2, .varint(let number)): copy.lastIndex = number
-      case (3, .varint(let number)): copy.index = Int64(clamping: number)
-      case (4, .varint(let number)): copy.revision = Int64(clamping: number)
-      case (5, .varint(let number)): copy.isSettled = number != 0
-      case (6, .content(let content)): copy.nodes.append(try decodeNode(content))
-      default: throw .malformed
+    // A stored copy must open whatever its size.
+    let arena = Arena(bytesMax: .max)
+    defer { withExtendedLifetime(arena) {} }
+    let message = Martletpb.V2Copy(try .init(decoding: bytes, in: arena))
+    return EtcdV2Copy(
+      lastTerm: message.lastTerm,
+      lastIndex: message.lastIndex,
+      index: message.index,
+      revision: message.revision,
+      isSettled: message.isSettled,
+      nodes: message.nodes.map { node in
+        Node(
+          path: node.path,
+          value: node.isDirectory ? nil : node.value,
+          expiration: node.expiration,
+          createdIndex: node.createdIndex,
+          modifiedIndex: node.modifiedIndex
+        )
       }
-    }
-    return copy
-  }
-
-  private static func decodeNode(_ bytes: UnsafeRawBufferPointer) throws(DecodeError) -> Node {
-    var node = Node(value: [])
-    var scanner = WireScanner(bytes)
-    while let field = try scanner.next() {
-      switch (field.number, field.value) {
-      case (1, .content(let content)): node.path = Array(content)
-      case (2, .content(let content)): node.value = Array(content)
-      case (3, .varint(let number)): node.expiration = Int64(clamping: number)
-      case (4, .varint(let number)): node.createdIndex = Int64(clamping: number)
-      case (5, .varint(let number)): node.modifiedIndex = Int64(clamping: number)
-      case (6, .varint(let number)): if number != 0 { node.value = nil }
-      default: throw .malformed
-      }
-    }
-    return node
+    )
   }
 }

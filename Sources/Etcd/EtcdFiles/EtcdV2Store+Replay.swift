@@ -154,10 +154,10 @@ extension EtcdV2Store {
     var isPromotion: Bool
 
     init(_ bytes: [UInt8]) {
-      let json = try? JSONObject(bytes)
-      urls = (try? json?.texts("peerURLs")) ?? []
-      isLearner = (try? json?.bool("isLearner")) ?? false
-      isPromotion = (try? json?.bool("isPromote")) ?? false
+      let fields: EtcdMember.Fields? = try? JSONDocument.decode(EtcdMember.Fields.self, from: bytes)
+      urls = fields?.peerURLs ?? []
+      isLearner = fields?.isLearner ?? false
+      isPromotion = fields?.isPromote ?? false
     }
 
     var encoded: [UInt8] {

@@ -10,6 +10,7 @@ struct MartletRecord: Sendable {
   let metadataKey: String
   /// What an error calls it.
   let subject: String
+  /// The level that a store restored with this table begins at.
   let level: FeatureLevel
   let isValid: @Sendable ([UInt8]) -> Bool
 }
@@ -26,21 +27,21 @@ extension EtcdKey {
       key: martletCredentials,
       metadataKey: Martletpb.CredentialTable.metadataKey,
       subject: "the credentials",
-      level: .safeguards,
+      level: FeatureLevel(7),
       isValid: { (try? Martletpb.CredentialTable(decoding: $0)) != nil }
     ),
     MartletRecord(
       key: "martletLimits",
       metadataKey: LimitTable.metadataKey,
       subject: "the limits",
-      level: .limits,
+      level: FeatureLevel(6),
       isValid: { LimitTable(decoding: $0) != nil }
     ),
     MartletRecord(
       key: "martletSettings",
       metadataKey: SettingTable.metadataKey,
       subject: "the settings",
-      level: .safeguards,
+      level: FeatureLevel(7),
       isValid: { SettingTable(decoding: $0) != nil }
     ),
   ]

@@ -1,3 +1,5 @@
+package import MartletConversion
+
 /// The progress of an operation, in bytes of its input.
 package struct ProgressStep: Sendable {
   package var phase: String
@@ -17,6 +19,11 @@ package struct ProgressStep: Sendable {
 /// Called from time to time with the progress. When it throws, the operation is cancelled and removes
 /// what it has made.
 package typealias ProgressReport = (ProgressStep) throws -> Void
+
+/// Passes the progress of a store's conversion on to `report`.
+package func forwarding(to report: @escaping ProgressReport) -> ConversionProgress {
+  { try report(ProgressStep(phase: $0, doneBytes: $1, totalBytes: $2)) }
+}
 
 /// Reports the progress of one phase of an operation.
 package struct ProgressPhase {

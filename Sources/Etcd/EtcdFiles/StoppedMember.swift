@@ -1,4 +1,5 @@
 import MartletBoltFile
+import MartletConversion
 import MartletLease
 package import MartletMemberFiles
 package import MartletMembership
@@ -21,7 +22,12 @@ package enum StoppedMember {
     let directory = try DataDirectory(path: path)
     defer { directory.close() }
     let key = try directory.readDataKey(with: keyring)
-    let base = try LMDBStorage.inspecting(directory.databaseFile, key: key, isVerified: false)
+    let base = try LMDBStorage.inspectingAnyFormat(
+      directory.databaseFile,
+      key: key,
+      isVerified: false,
+      scratchIn: directory.databasePath
+    ) { _, _, _ in }
     defer { base.close() }
     guard let stored = try StoredMetadata({ try base.metadata($0) }) else {
       throw MigrationError.file(path: path, reason: "the store has no member list")

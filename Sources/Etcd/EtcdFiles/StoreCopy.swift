@@ -5,7 +5,7 @@ extension LMDBStorage {
   /// A transaction of a copy is committed when it has this many bytes.
   private static let copyBytesMax = 8 << 20
 
-  /// Copies all records to an empty store, which encodes them in its own format and with its own key.
+  /// Copies all records to an empty store, which encodes them with its own key.
   package func copyRecords(to target: LMDBStorage, _ report: @escaping ProgressReport) throws {
     let totalBytes = bytesInUse
     let progress = try ProgressPhase("restoring", totalBytes: totalBytes, report)

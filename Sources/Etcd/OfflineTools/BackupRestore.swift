@@ -15,9 +15,9 @@ import MartletStorage
 /// `AmbiguousHistory`, and the errors of `SnapshotRestore`. After an error, no file is left behind.
 package struct BackupRestore {
   /// How the restore changes the revision.
-  package enum Bump: Sendable {
+  package enum Bump: Sendable, Equatable {
     case none
-    /// It is raised above every revision that the old cluster can have reached, and the history is marked compacted.
+    /// See `RevisionRaise`.
     case automatic
     /// The revision is raised by this amount, and the history is marked compacted.
     case by(UInt64)
@@ -25,12 +25,8 @@ package struct BackupRestore {
 
   package struct Outcome: Sendable {
     package var point: ReplayedPoint
-    /// By how much the revision was raised.
-    package var increase: UInt64
     /// The highest revision that clients may have seen, as far as the backup shows.
     package var highestRevision: Revision
-    /// The increase of an earlier restore of this point, if another history has made this one larger.
-    package var earlierIncrease: UInt64?
     /// Why revocations and rotations after the restored point may be missing; nil if there can be none.
     package var credentialsWarning: String?
   }
@@ -39,8 +35,6 @@ package struct BackupRestore {
   private let limit: ReplayLimit?
   private let bump: Bump
   private let report: ProgressReport
-
-  private static let bumpStep = StoredMetadata.newClusterRevisionIncrease
 
   package init(
     from source: BackupSource,
@@ -73,13 +67,15 @@ package struct BackupRestore {
     }
     var plan = plan
     var outcome = outcome(of: point, in: restore.catalog)
-    plan.bumpsRevisionBy = outcome.increase
+    plan.raisesRevision = bump == .automatic
+    plan.bumpsRevisionBy = if case .by(let amount) = bump { amount } else { 0 }
     plan.marksCompacted = plan.bumpsRevisionBy > 0
     let file = try finish(replay)
     defer { file.close() }
     let founding = try NewCluster(
       from: file,
       at: point.position,
+      highest: outcome.highestRevision,
       path: point.url,
       plan,
       keepsMembers: keepsMembers
@@ -91,7 +87,7 @@ package struct BackupRestore {
     try file.commit(RevisionBatch(metadata: founding.metadata + credentials))
     try file.sync()
     file.close()
-    try new.identify(as: founding.identity, at: replay.tables.featureLevel)
+    try new.identify(as: founding.identity)
     try new.writeLog(founding.mark)
     try report(.heartbeat)
     try new.finish()
@@ -122,7 +118,8 @@ package struct BackupRestore {
       scratchParent ?? Files.parent(of: path),
       &outcome
     )
-    try state.bump(by: outcome.increase, compacts: outcome.increase > 0)
+    let increase: UInt64 = increase(from: state.current, beyond: outcome.highestRevision)
+    try state.bump(by: increase, compacts: increase > 0)
     try file.commit(RevisionBatch(metadata: [(StoredState.key, state.encoded())] + credentials))
     return (outcome, try EtcdExport.run(file, named: point.url, to: path, report))
   }
@@ -170,18 +167,8 @@ package struct BackupRestore {
 
   private func outcome(of point: ReplayedPoint, in catalog: BackupCatalog) -> Outcome {
     let own = catalog.span?.last.revision ?? point.position.revision
-    let highest = max(own, highestRevisionOfBases ?? own)
-    var outcome = Outcome(point: point, increase: 0, highestRevision: highest)
-    switch bump {
-    case .none: break
-    case .by(let amount): outcome.increase = amount
-    case .automatic:
-      outcome.increase = Self.increase(from: point, beyond: highest)
-      if outcome.increase > Self.increase(from: point, beyond: own) {
-        outcome.earlierIncrease = outcome.increase - Self.bumpStep
-      }
-    }
-    return outcome
+    let highest = max(own, point.position.revision, highestRevisionOfBases ?? own)
+    return Outcome(point: point, highestRevision: highest)
   }
 
   /// Covers all histories of the target, because clusters that were restored before have used revisions too. Nil if the
@@ -192,10 +179,13 @@ package struct BackupRestore {
       .map(\.end.revision).max()
   }
 
-  /// An increase that raises the revision at least half a step above `highest`. It is a whole
-  /// number of steps, so that members agree on it although the backup grows between their restores.
-  private static func increase(from point: ReplayedPoint, beyond highest: Revision) -> UInt64 {
-    let later = UInt64(clamping: highest.rawValue - point.position.revision.rawValue)
-    return ((later + bumpStep / 2) / bumpStep + 1) * bumpStep
+  /// For a snapshot file, which etcd may restore as it is.
+  private func increase(from current: Int64, beyond highest: Revision) -> UInt64 {
+    switch bump {
+    case .none: 0
+    case .by(let amount): amount
+    case .automatic:
+      UInt64(highest.rawValue - current) + RevisionRaise.increase(from: highest, at: .now)
+    }
   }
 }

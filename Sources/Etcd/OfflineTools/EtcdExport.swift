@@ -83,11 +83,7 @@ package enum EtcdExport {
     let scratch = try ScratchDirectory(in: parent, isEncrypted: false)
     defer { scratch.remove() }
     let path: String = scratch.newStorePath()
-    let source = try OpenFile(reading: store.path)
-    let target = try OpenFile(path, flags: O_WRONLY | O_CREAT)
-    while case let piece = try source.read(bytesMax: pieceBytes), !piece.isEmpty {
-      try target.write(piece)
-    }
+    try store.copyFile(to: path)
     return try LMDBStorage(path: path, options: .forReplay(key: store.encoding.key))
   }
 

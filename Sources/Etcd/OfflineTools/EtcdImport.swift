@@ -21,20 +21,24 @@ enum EtcdImport {
     return try MigrationError.readingBolt(at: source.path) {
       let file = try source.openBolt()
       let content = try EtcdContent(reading: file, path: source.path)
-      let (table, own) =
+      let (founders, own) =
         try keepsMembers
         ? plan.kept(content.members) : plan.founders(credentials: content.credentials)
-      let level: FeatureLevel = NewDirectory.restoreLevel(memberCount: table.members.count)
-      let base = try new.makeStore(at: level)
+      let table: MemberTable = try founders.tied(toSnapshotAt: content.consistentIndex, plan)
+      let base = try new.makeStore()
       defer { base.close() }
       var loading = EtcdLoading(content, in: file, path: source.path)
       loading.bumpsRevisionBy = plan.bumpsRevisionBy
       loading.marksCompacted = plan.marksCompacted
       let loaded = try loading.run(into: base, members: table, report)
-      let released: MetadataChanges = try NewCluster.releasingFlagSettings(in: base)
-      if !keepsMembers, !released.isEmpty { try base.commit(RevisionBatch(metadata: released)) }
+      var changes: MetadataChanges =
+        keepsMembers ? [] : try NewCluster.releasingFlagSettings(in: base)
+      if plan.raisesRevision {
+        changes += RevisionRaise.request(beyond: Revision(loaded.state.current))
+      }
+      if !changes.isEmpty { try base.commit(RevisionBatch(metadata: changes)) }
       let identity = DirectoryIdentity(memberID: own, clusterID: table.clusterID)
-      try new.identify(as: identity, at: max(level, base.storedLevel()))
+      try new.identify(as: identity)
       base.close()
       try new.writeLog(loaded.mark)
       try new.finish()

@@ -3,8 +3,7 @@ import MartletMemberFiles
 import MartletReplica
 import MartletStorage
 
-/// Restores a snapshot that an earlier version of Martlet wrote, which is a store's file with a SHA-256 behind it, or a
-/// store's file that was copied from a data directory.
+/// Restores a store's file: one that was copied from a data directory, or a snapshot that consists of one and its SHA-256.
 enum MartletImport {
   static func run(
     _ source: SnapshotSource,
@@ -14,7 +13,11 @@ enum MartletImport {
     _ report: @escaping ProgressReport
   ) throws -> RestoreSummary {
     try source.verify(skips: plan.skipsHashCheck, report)
-    let original = try source.openStore(keyring: plan.keyring)
+    let original = try source.openStore(
+      keyring: plan.keyring,
+      scratchIn: new.directory.databasePath,
+      report
+    )
     defer { original.close() }
     let founding = try NewCluster(
       from: original,
@@ -22,12 +25,8 @@ enum MartletImport {
       plan,
       keepsMembers: keepsMembers
     )
-    let level: FeatureLevel = try max(
-      original.storedLevel(),
-      NewDirectory.restoreLevel(memberCount: founding.summary.memberCount)
-    )
-    try new.identify(as: founding.identity, at: level)
-    let base = try new.makeStore(at: level)
+    try new.identify(as: founding.identity)
+    let base = try new.makeStore()
     defer { base.close() }
     try original.copyRecords(to: base, report)
     try base.commit(RevisionBatch(metadata: founding.metadata))

@@ -15,8 +15,9 @@ package struct MemberPlan: Sendable {
   package var dataDirectory: String
   /// The directory of the log; nil when it is in the data directory.
   package var logDirectory: String?
-  /// By how much the newest revision is raised. Clients may have seen revisions that are newer than the
-  /// snapshot; this prevents that such a revision is used again for another change.
+  /// Whether the new cluster raises its revision when it starts, so that it does not reuse one that clients have seen.
+  package var raisesRevision: Bool = false
+  /// An amount by which the restore raises the revision instead.
   package var bumpsRevisionBy: UInt64 = 0
   /// Whether everything up to the raised newest revision is marked as compacted.
   package var marksCompacted = false
@@ -78,6 +79,9 @@ package struct MemberPlan: Sendable {
 
   /// The members in the snapshot, and the ID of the one that is called `name`. Throws `flags`.
   func kept(_ members: [Member]) throws(MigrationError) -> (table: MemberTable, own: MemberID) {
+    // As in any new cluster, each member publishes its client URLs when it first runs.
+    var members: [Member] = members
+    for index in members.indices { members[index].clientURLs = [] }
     let table: MemberTable
     do throws(MembershipError) {
       table = try MemberTable(of: members)

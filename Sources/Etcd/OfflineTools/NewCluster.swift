@@ -21,11 +21,12 @@ struct NewCluster {
   let metadata: MetadataChanges
   let summary: RestoreSummary
 
-  /// `path` names the store in errors. With a `position`, the cluster ID also depends on that and on the plan's bump, so
-  /// that members which have restored different states reject each other. Throws `MigrationError` or `StorageError`.
+  /// `path` names the store in errors. A store from a backup has a `position`, and the `highest` revision in that backup.
+  /// Throws `MigrationError` or `StorageError`.
   init(
     from store: LMDBStorage,
     at position: StreamPosition? = nil,
+    highest: Revision? = nil,
     path: String,
     _ plan: MemberPlan,
     keepsMembers: Bool
@@ -35,12 +36,13 @@ struct NewCluster {
       try keepsMembers
       ? plan.kept(found.metadata?.members.members ?? [])
       : plan.founders(credentials: store.metadata(Martletpb.CredentialTable.metadataKey))
-    let table =
-      try position.map { try founders.tied(to: $0, bump: plan.bumpsRevisionBy) } ?? founders
     guard let stored = found.metadata else {
       throw MigrationError.file(path: path, reason: "the snapshot has no applied index")
     }
     var state = found.state
+    let table: MemberTable =
+      try position.map { try founders.tied(to: [$0.index.rawValue, $0.hash], plan) }
+      ?? founders.tied(toSnapshotAt: stored.applied.index.rawValue, plan)
     try state.bump(by: plan.bumpsRevisionBy, compacts: plan.marksCompacted)
     var mark = stored.applied
     // The log begins after index 1 at least, so that a member without this data must get a snapshot
@@ -51,6 +53,9 @@ struct NewCluster {
     var metadata = StoredMetadata(applied: mark, members: table).encoded()
     metadata.append((StoredState.key, state.encoded()))
     for key in StoredMetadata.keysOfOneCluster { metadata.append((key, nil)) }
+    if plan.raisesRevision {
+      metadata += RevisionRaise.request(beyond: highest ?? Revision(state.current))
+    }
     if !keepsMembers { metadata += try Self.releasingFlagSettings(in: store) }
     self.mark = mark
     self.metadata = metadata
@@ -83,10 +88,17 @@ struct NewCluster {
 }
 
 extension MemberTable {
-  /// This table's members, under a cluster ID that identifies the restored state too.
-  fileprivate func tied(to position: StreamPosition, bump: UInt64) throws -> MemberTable {
+  /// A single member needs no other to agree with it, and gets the same cluster ID as from etcdutl.
+  func tied(toSnapshotAt index: UInt64, _ plan: MemberPlan) throws -> MemberTable {
+    members.count == 1 ? self : try tied(to: [index], plan)
+  }
+
+  /// This table's members, under a cluster ID that identifies the restored state too. Members that have restored different
+  /// states thus reject each other, and so do those of the old cluster.
+  fileprivate func tied(to state: [UInt64], _ plan: MemberPlan) throws -> MemberTable {
     var digest = Digest(.sha256)
-    for number in [clusterID.rawValue, position.index.rawValue, position.hash, bump] {
+    let bump: UInt64 = plan.raisesRevision ? .max : plan.bumpsRevisionBy
+    for number in [clusterID.rawValue] + state + [bump] {
       withUnsafeBytes(of: number.bigEndian) { digest.add($0) }
     }
     let id = digest.value.prefix(8).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }

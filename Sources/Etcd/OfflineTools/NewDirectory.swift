@@ -29,9 +29,8 @@ final class NewDirectory {
   /// The files and directories outside the staging directory that are removed after a failure.
   private var created: [String] = []
   private var isFinished = false
-  /// A restore may keep the cluster's ID, and clients such as Patroni then reject a term below one that they have seen. So the
-  /// term is raised with the revision.
-  private let termBump: UInt64
+  /// The term is raised with the revision.
+  private let raisesTerm: Bool
 
   /// A random name, or the end of one, for a file or directory that is not complete yet.
   static func stagingName() -> String {
@@ -44,7 +43,7 @@ final class NewDirectory {
     var path = plan.dataDirectory
     while path.count > 1, path.hasSuffix("/") { path.removeLast() }
     self.path = path
-    termBump = plan.bumpsRevisionBy / 1000
+    raisesTerm = plan.raisesRevision || plan.bumpsRevisionBy > 0
     try Self.checkPlace(plan)
     isInPlace = Files.isTaken(path)
     if !isInPlace { try Files.createDirectories(Files.parent(of: path)) }
@@ -80,13 +79,8 @@ final class NewDirectory {
     for place in [stagingPath] + created { Files.removeTree(place) }
   }
 
-  /// `level` must cover both the store's format and its content.
-  func identify(as identity: DirectoryIdentity, at level: FeatureLevel) throws(DataDirectoryError) {
-    try directory.writeIdentity(
-      memberID: identity.memberID,
-      clusterID: identity.clusterID,
-      format: Int(level.number)
-    )
+  func identify(as identity: DirectoryIdentity) throws(DataDirectoryError) {
+    try directory.writeIdentity(memberID: identity.memberID, clusterID: identity.clusterID)
     self.identity = identity
   }
 
@@ -143,18 +137,9 @@ final class NewDirectory {
     }
   }
 
-  /// The lowest level in whose format a snapshot is restored. A single member reaches its own level at once. Several members
-  /// may run different releases, but need compression to fit into the quota that the snapshot's source has met.
-  static func restoreLevel(memberCount: Int) -> FeatureLevel {
-    memberCount == 1 ? .supported : .checkedRecords
-  }
-
-  /// Creates the store in the format of `level`, encrypted if the plan has a key.
-  func makeStore(at level: FeatureLevel) throws(StorageError) -> LMDBStorage {
-    var options = LMDBStorage.Options()
-    options.encoding = StoreEncoding(at: level)
-    options.encoding.key = directory.dataKey
-    return try LMDBStorage(path: directory.databaseFile, options: options)
+  /// Creates the store, encrypted if the plan has a key.
+  func makeStore() throws(StorageError) -> LMDBStorage {
+    try LMDBStorage(path: directory.databaseFile, key: directory.dataKey)
   }
 
   /// Begins the log at `mark`, as if the member had received a snapshot up to there.
@@ -174,7 +159,7 @@ final class NewDirectory {
     )
     let batch = LogBatch(capacity: 512)
     batch.append(snapshot: mark.snapshotMark)
-    let term = Term(mark.term.rawValue + termBump)
+    let term: Term = raisesTerm ? RevisionRaise.term(after: mark.term, at: .now) : mark.term
     batch.append(hardState: HardState(term: term, vote: .none, commit: mark.index))
     try log.append(batch)
     try log.sync()

@@ -1,6 +1,7 @@
 import Glibc
 import MartletBase
 import MartletBoltFile
+import MartletConversion
 import MartletCrypto
 package import MartletEtcdFiles
 import MartletFiles
@@ -60,7 +61,11 @@ package final class OfflineStore {
     case .dataDirectory(let path, let logDirectory):
       let directory = try OfflineDirectory.open(path, logDirectory: logDirectory)
       key = try directory.readDataKey(with: keyring)
-      base = try LMDBStorage.inspecting(directory.databaseFile, key: key)
+      base = try LMDBStorage.inspectingAnyFormat(
+        directory.databaseFile,
+        key: key,
+        forwarding(to: report)
+      )
       self.path = directory.databaseFile
       self.directory = directory
     case .file(let source):
@@ -69,7 +74,7 @@ package final class OfflineStore {
       directory = nil
       switch source.kind {
       case .martlet:
-        base = try source.openStore(keyring: keyring)
+        base = try source.openStore(keyring: keyring, report)
       case .etcd:
         let temporary = try TemporarySpace().createDirectory(prefix: "martletutl-\(getpid())-")
         // The open store stays usable after its file has been removed.

@@ -1,6 +1,8 @@
 import MartletBase
+import MartletConversion
 import MartletCrypto
-import MartletEtcdFiles
+package import MartletEtcdFiles
+import MartletFiles
 import MartletMVCC
 package import MartletMemberFiles
 import MartletStorage
@@ -60,7 +62,11 @@ package struct OfflineDefragmentation: Sendable {
 
   /// Throws `DataDirectoryError.inUse` when a server uses the directory. If the process is interrupted,
   /// either the old file or the complete new one remains.
-  package init(dataDirectory path: String, keyring: Keyring? = nil) throws {
+  package init(
+    dataDirectory path: String,
+    keyring: Keyring? = nil,
+    _ report: @escaping ProgressReport
+  ) throws {
     let directory = try OfflineDirectory.open(path)
     defer { directory.close() }
     let key = try directory.readDataKey(with: keyring)
@@ -68,10 +74,14 @@ package struct OfflineDefragmentation: Sendable {
     if keyring != nil, key == nil { throw DataDirectoryError.notEncrypted(path) }
     // Opening a file that was truncated to nothing would create an empty store.
     try LMDBStorage.check(copyAt: directory.databaseFile)
+    bytesBefore = try OpenFile(reading: directory.databaseFile).size()
+    var conversion = try DirectoryConversion(directory, StoreEncoding(key: key))
+    let isOld: Bool = conversion.oldStoreVersion != nil
+    try conversion.run(forwarding(to: report))
     let base = try LMDBStorage(path: directory.databaseFile, key: key)
     defer { base.close() }
-    bytesBefore = base.bytesOnDisk
-    try base.defragment()
+    // A converted file has no unused space.
+    if !isOld { try base.defragment() }
     bytesAfter = base.bytesOnDisk
   }
 }

@@ -22,15 +22,19 @@ extension QuorumRecovery {
       target.initialClusterToken += "-\(original)"
     }
     let new = try NewDirectory(target)
-    let sourceLevel = FeatureLevel(UInt64(directory.identity?.format ?? 1))
-    let file: LMDBStorage = try new.makeStore(at: sourceLevel)
+    let file: LMDBStorage = try new.makeStore()
     defer { file.close() }
     try base.copyRecords(to: file, report)
-    let level: FeatureLevel = try file.replay(member.restored, after: member.metadata, report)
-    let founding = try NewCluster(from: file, path: base.path, target, keepsMembers: false)
+    try file.replay(member.restored, after: member.metadata, report)
+    let founding = try NewCluster(
+      from: file,
+      path: directory.databaseFile,
+      target,
+      keepsMembers: false
+    )
     try file.commit(RevisionBatch(metadata: founding.metadata))
     file.close()
-    try new.identify(as: founding.identity, at: max(level, sourceLevel))
+    try new.identify(as: founding.identity)
     try new.writeLog(founding.mark)
     try new.finish()
     return founding.summary
@@ -38,26 +42,12 @@ extension QuorumRecovery {
 }
 
 extension LMDBStorage {
-  /// Applies the rest of a member's log to a copy of its store, and returns the resulting level.
-  /// Includes the entries that the member does not know to be committed, because they may have been acknowledged.
-  @discardableResult
+  /// Applies the rest of a member's log to a copy of its store.
   func replay(
     _ log: RestoredState,
     after metadata: StoredMetadata,
     _ report: ProgressReport
-  ) throws -> FeatureLevel {
-    let replay = try LogReplay(metadata, in: self)
-    func flush() throws {
-      try report(.heartbeat)
-      guard let job = replay.seal() else { return }
-      try job.run()
-      replay.store.finish(job)
-    }
-    for entry in log.entries where entry.index > log.applied {
-      _ = try replay.apply([entry], until: .index(entry.index))
-      if replay.needsFlush { try flush() }
-    }
-    try flush()
-    return replay.tables.featureLevel
+  ) throws {
+    try LogReplay(metadata, in: self).applyAndFlush(log) { try report(.heartbeat) }
   }
 }

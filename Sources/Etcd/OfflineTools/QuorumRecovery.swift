@@ -1,12 +1,13 @@
 import Glibc
-import MartletBase
+package import MartletBase
+import MartletConversion
 import MartletCrypto
-import MartletEtcdFiles
+package import MartletEtcdFiles
 import MartletFiles
 import MartletLog
 import MartletMVCC
 package import MartletMemberFiles
-import MartletMembership
+package import MartletMembership
 import MartletProto
 import MartletRaft
 import MartletRepair
@@ -28,6 +29,9 @@ package final class QuorumRecovery {
   /// The survivor's state, and the changes that a recovery would make.
   package struct Plan: Sendable {
     package let survivor: Listed
+    package let survivorID: MemberID
+    /// The members before the recovery. Nil if the directory is a copy of the one that last ran, and so replaces nothing.
+    package let replaced: MemberTable?
     package let isVoter: Bool
     package let dropped: [Listed]
     /// Whether the dropped voters are a quorum of the old cluster.
@@ -46,6 +50,9 @@ package final class QuorumRecovery {
     fileprivate let isRestricted: Bool
 
     package var isNeeded: Bool { !dropped.isEmpty || !isVoter || isRestricted }
+
+    /// Whether clients may have seen revisions that the survivor lacks.
+    package var mayLoseWrites: Bool { droppedHaveQuorum || (isRestricted && !dropped.isEmpty) }
   }
 
   package let plan: Plan
@@ -55,12 +62,21 @@ package final class QuorumRecovery {
 
   /// Verifies the store and the log. Like a start, it cuts off an incomplete write at the end of the log. Throws
   /// `MigrationError`, `DataDirectoryError`, `StorageError` or `LogError`.
-  package init(dataDirectory path: String, logDirectory: String?, keyring: Keyring?) throws {
+  package init(
+    dataDirectory path: String,
+    logDirectory: String?,
+    keyring: Keyring?,
+    _ report: @escaping ProgressReport
+  ) throws {
     try Self.checkOwner(of: path)
     let directory = try OfflineDirectory.open(path, logDirectory: logDirectory)
     try directory.refuseStandby()
     let key = try directory.readDataKey(with: keyring)
-    let base = try LMDBStorage.inspecting(directory.databaseFile, key: key)
+    let base = try LMDBStorage.inspectingAnyFormat(
+      directory.databaseFile,
+      key: key,
+      forwarding(to: report)
+    )
     do {
       let member = try Self.open(directory, base, key: key)
       plan = try Self.plan(member, base, path: path)
@@ -79,7 +95,8 @@ package final class QuorumRecovery {
   }
 
   /// Makes the change durable. After an interruption, a new recovery completes it.
-  package func run() throws {
+  package func run(keepsRevision: Bool) throws {
+    if plan.mayLoseWrites { try StateFile.raiseRevision.set(!keepsRevision, in: directory.path) }
     // The copy of the member list would name the removed members until the next start, which writes it again.
     try RepairFiles(dataDirectory: directory.path).members.remove()
     _ = try member.forceNewCluster()
@@ -159,11 +176,15 @@ package final class QuorumRecovery {
     guard let own = all.first(where: { $0.id == id }) else { throw notAMember(path) }
     let others = all.filter { $0.id != id }
     let alarms = try base.metadata(AlarmTable.metadataKey).map { try AlarmTable(decoding: $0) }
+    let lastPlace: FileLocation? = PlaceRecord(dataDirectory: path)?.location
+    let isCopy: Bool = lastPlace?.isSame(as: FileLocation(ofDataDirectory: path)) == false
     return Plan(
       survivor: Listed(own),
+      survivorID: id,
+      replaced: isCopy ? nil : committed,
       isVoter: !own.isLearner,
       dropped: others.map { Listed($0) }.sorted { $0.name < $1.name },
-      droppedHaveQuorum: others.count { !$0.isLearner } * 2 > all.count { !$0.isLearner },
+      droppedHaveQuorum: member.mayLackWrites,
       lastIndex: lastIndex.rawValue,
       lastTerm: (restored.entries.last?.term ?? restored.snapshotTerm).rawValue,
       storedRevision: member.store.currentRevision.rawValue,

@@ -49,10 +49,10 @@ final class ScratchDirectory {
 }
 
 extension LMDBStorage.Options {
-  /// A new file in format 2, which every cluster with a backup supports. Commits are not synced.
+  /// For a file whose commits are not synced.
   static func forReplay(key: SecretKey?) -> Self {
     var options = Self()
-    options.encoding = StoreEncoding(isChecked: true, key: key)
+    options.encoding = StoreEncoding(key: key)
     options.syncsCommits = false
     options.cacheBytes = 8 << 20
     return options

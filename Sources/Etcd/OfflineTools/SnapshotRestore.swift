@@ -22,7 +22,7 @@ package struct RestoreSummary: Sendable {
 
 /// Makes a data directory for one member of a new cluster from a snapshot.
 ///
-/// All stored revisions are restored unchanged, with the compacted revision, leases with their remaining time, users with
+/// All stored revisions are restored unchanged, with the compacted revision, leases, users with
 /// their hashed passwords, roles, and whether authentication is enabled. Alarms and downgrades are not restored, and
 /// members only on request.
 package enum SnapshotRestore {

@@ -1,3 +1,4 @@
+import MartletBase
 package import MartletBoltFile
 import MartletCrypto
 package import MartletEtcdFiles
@@ -9,7 +10,7 @@ package struct SnapshotSource: Sendable {
   package enum Kind: Sendable {
     /// A bbolt file: the database of etcd, and the format of snapshots.
     case etcd
-    /// An LMDB file: the database of Martlet, whose earlier versions wrote it as snapshots.
+    /// An LMDB file: the database of Martlet, which may also be followed by a SHA-256.
     case martlet
   }
 
@@ -109,7 +110,7 @@ package struct SnapshotSource: Sendable {
     guard found == digest else {
       throw MigrationError.file(
         path: path,
-        reason: "expected sha256 \(hexadecimal(digest)), got \(hexadecimal(found)): the file is "
+        reason: "expected sha256 \(Hex.encode(digest)), got \(Hex.encode(found)): the file is "
           + "damaged"
       )
     }
@@ -119,11 +120,4 @@ package struct SnapshotSource: Sendable {
   package func openBolt() throws(BoltError) -> BoltFile {
     try BoltFile(path: path, sizeBytes: contentBytes)
   }
-}
-
-func hexadecimal(_ bytes: some Sequence<UInt8>) -> String {
-  bytes.map { byte in
-    let digits = String(byte, radix: 16)
-    return byte < 16 ? "0\(digits)" : digits
-  }.joined()
 }

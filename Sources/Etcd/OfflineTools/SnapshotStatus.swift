@@ -1,5 +1,7 @@
 import MartletBase
 import MartletBoltFile
+import MartletConversion
+import MartletCrypto
 package import MartletEtcdFiles
 import MartletMVCC
 package import MartletMemberFiles
@@ -83,7 +85,7 @@ package struct SnapshotStatus: Sendable {
     _ keyring: Keyring?,
     _ report: @escaping ProgressReport
   ) throws {
-    let base = try source.openStore(keyring: keyring)
+    let base = try source.openStore(keyring: keyring, report)
     defer { base.close() }
     let summary = try StoreSummary(reading: base, path: source.path)
     let progress = try ProgressPhase("reading", totalBytes: source.contentBytes, report)
@@ -122,17 +124,22 @@ package struct SnapshotStatus: Sendable {
 }
 
 extension SnapshotSource {
-  /// Opens the file as a read-only store. Its kind must be `martlet`.
-  func openStore(keyring: Keyring?) throws -> LMDBStorage {
-    do throws(StorageError) {
-      return try LMDBStorage.inspecting(path, key: nil)
-    } catch {
-      guard case .keyRequired = error else { throw MigrationError(error, of: self) }
+  /// Opens the file as a read-only store. Its kind must be `martlet`. `parent` is that of `inspectingAnyFormat`.
+  func openStore(
+    keyring: Keyring?,
+    scratchIn parent: String? = nil,
+    _ report: @escaping ProgressReport
+  ) throws -> LMDBStorage {
+    func open(key: SecretKey?) throws -> LMDBStorage {
+      try .inspectingAnyFormat(path, key: key, scratchIn: parent, forwarding(to: report))
     }
-    let key = try keyring?.dataKey(forStoreAt: path)
-    do throws(StorageError) {
-      return try LMDBStorage.inspecting(path, key: key)
-    } catch {
+    do {
+      do {
+        return try open(key: nil)
+      } catch StorageError.keyRequired {
+        return try open(key: keyring?.dataKey(forStoreAt: path))
+      }
+    } catch let error as StorageError {
       throw MigrationError(error, of: self)
     }
   }

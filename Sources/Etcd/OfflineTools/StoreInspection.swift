@@ -1,6 +1,7 @@
 import MartletAuth
 import MartletBase
 import MartletEtcdFiles
+import MartletFiles
 import MartletLease
 import MartletMVCC
 import MartletMembership
@@ -50,7 +51,7 @@ extension OfflineStore {
       appliedIndex: summary.metadata?.applied.index.rawValue,
       appliedTerm: summary.metadata?.applied.term.rawValue,
       unappliedCount: unappliedCount,
-      fileBytes: base.bytesOnDisk,
+      fileBytes: directory == nil ? base.bytesOnDisk : try OpenFile(reading: path).size(),
       usedBytes: base.bytesInUse
     )
     try base.scanAll { _, isTombstone, value in

@@ -43,8 +43,7 @@ package struct TakeOverRehearsal {
     let file = try source.openBolt()
     let content = try EtcdContent(reading: file, path: source.path)
     try content.names.requireNoCollision()
-    let level: FeatureLevel = EtcdTakeOver.level(memberCount: content.members.count)
-    var options: LMDBStorage.Options = EtcdTakeOver.options(at: level, key: scratch.key)
+    var options: LMDBStorage.Options = EtcdTakeOver.options(key: scratch.key)
     let base = try LMDBStorage(path: scratch.newStorePath(), options: options)
     _ = try EtcdLoading(content, in: file, path: source.path).run(
       into: base,
@@ -61,8 +60,6 @@ package struct TakeOverRehearsal {
     let leases = LeaseRegistry()
     try leases.restore(from: storage)
     let revision: Revision = try Store(storage: storage, leases: leases).currentRevision
-    // Once all members run, each rewrites a store of the first format.
-    let copies: Int = level == .supported ? 1 : 2
-    return (revision.rawValue, content.members.count, copies * opened.bytesOnDisk + fixedBytes)
+    return (revision.rawValue, content.members.count, opened.bytesOnDisk + fixedBytes)
   }
 }

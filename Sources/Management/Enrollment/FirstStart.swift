@@ -187,7 +187,6 @@ package struct FirstStart: Sendable {
   }
 
   private func found() async -> String? {
-    guard member.status.featureLevel >= .memberRoles else { return "raising the feature level" }
     if let renewer, renewer.recoveryKey != nil {
       // The new member list does not show which of the old cluster's tokens have been used.
       let log = CredentialLog(member: member, renewer: renewer)

@@ -26,9 +26,9 @@ package struct JoinToken: Hashable, Sendable {
     self.urls = urls
   }
 
-  /// Ignores the white space and quotation marks that copying may have added.
+  /// Ignores the white space, quotation marks and characters beyond ASCII that copying may have added.
   package init(_ text: String) throws(SetupError) {
-    let text = text.filter { !$0.isWhitespace && !"\"'\u{FEFF}".contains($0) }
+    let text = text.filter { $0.isASCII && !$0.isWhitespace && !"\"'".contains($0) }
     guard text.hasPrefix(Self.prefix) else {
       throw SetupError(
         "this is not a join token: it does not begin with \(Self.prefix.debugDescription). "

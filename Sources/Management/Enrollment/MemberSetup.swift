@@ -10,6 +10,7 @@ import MartletMemberFiles
 import MartletMembership
 import MartletProto
 import MartletRepair
+import MartletReplica
 import MartletTLS
 
 /// Prepares the data directory for `martlet init` or `martlet join`, after which the member starts like any other.
@@ -332,14 +333,8 @@ package struct MemberSetup {
     settings.values["initial-cluster-state"] = "existing"
     settings.values[SetupFlags.certificateValidity.name] =
       GoDuration.text(.seconds(response.certificateSeconds))
-    if let credentials = response.credentials { return try request.completed(by: credentials) }
-    let peer = response.peerAuthority ?? .init()
-    let client = response.clientAuthority ?? .init()
-    let keys = Authorities.Keys(
-      peer: try CertificateAuthority(certificate: peer.certificate, key: peer.key),
-      client: try CertificateAuthority(certificate: client.certificate, key: client.key)
-    )
-    return AuthorityFile(Authorities(keys))
+    guard let credentials = response.credentials else { throw SetupError(UpgradePath.lowLevel) }
+    return try request.completed(by: credentials)
   }
 
   private func writeAdminConfig(_ configuration: ServerConfiguration) throws {

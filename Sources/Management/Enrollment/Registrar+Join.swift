@@ -53,13 +53,10 @@ extension Registrar {
         "the cluster requires encryption at rest. Add --encryption-key-file; the token is still valid"
       )
     }
-    let (_, isRecorded) = try await authoritiesForIssuing()
-    if isRecorded, request.credentials == nil {
-      throw RPCStatus(
-        .failedPrecondition,
-        "the cluster is at \(FeatureLevel.safeguards.requirement)"
-      )
+    guard let wanted = request.credentials else {
+      throw RPCStatus(.failedPrecondition, UpgradePath.oldPeer)
     }
+    _ = try await recordedAuthorities()
     try checkIsValid(invitation)
     let applicant = Applicant(
       id: invitation.memberID,
@@ -83,18 +80,11 @@ extension Registrar {
     // The token may have been revoked meanwhile. From now on, a rotation waits for the new member.
     try checkIsValid(invitation)
     keeper.follow()
-    let authorities = renewer.authorities
-    if isRecorded {
-      response.credentials = try credentials(
-        request.credentials ?? .init(),
-        name: request.name,
-        isReadReplica: invitation.isReadReplica
-      )
-    } else {
-      let keys = try keys(of: authorities.state.active, in: authorities)
-      response.peerAuthority = .init(certificate: keys.peer.certificate, key: keys.peer.key)
-      response.clientAuthority = .init(certificate: keys.client.certificate, key: keys.client.key)
-    }
+    response.credentials = try credentials(
+      wanted,
+      name: request.name,
+      isReadReplica: invitation.isReadReplica
+    )
     response.certificateSeconds = settings.certificateValidity.components.seconds
     response.isReadReplica = invitation.isReadReplica
     return response
@@ -146,7 +136,6 @@ extension Registrar {
   }
 
   private func admit(_ applicant: Applicant, replacing earlier: MemberID?) async throws(RPCStatus) {
-    try await member.require(.memberRoles, for: "joining with a token")
     do {
       guard try await applicant.admit(replacing: earlier, at: member) else { return }
     } catch {

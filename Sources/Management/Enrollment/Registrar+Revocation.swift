@@ -16,12 +16,12 @@ extension Registrar {
   private static let userBytesMax = 256
 
   package func certificates() async throws(RPCStatus) -> Martletpb.ListCertificatesResponse {
-    _ = try await recordedAuthorities(for: "the list of certificates")
+    _ = try await recordedAuthorities()
     return .init(header: member.memberHeader, certificates: log.table.certificates)
   }
 
   package func tokens() async throws(RPCStatus) -> Martletpb.ListTokensResponse {
-    _ = try await recordedAuthorities(for: "the list of tokens")
+    _ = try await recordedAuthorities()
     let members = member.status.memberList
     return .init(header: member.memberHeader, tokens: log.table.tokens.map { $0.noting(members) })
   }
@@ -30,7 +30,7 @@ extension Registrar {
     _ request: Martletpb.RevokeRequest,
     by actor: Martletpb.Actor
   ) async throws(RPCStatus) -> Martletpb.RevokeResponse {
-    let authorities = try await recordedAuthorities(for: "a revocation")
+    let authorities = try await recordedAuthorities()
     var change = try change(for: request, authorities)
     change.actor = actor
     change.time = Self.now

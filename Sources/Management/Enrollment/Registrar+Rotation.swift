@@ -13,7 +13,7 @@ import MartletTLS
 extension Registrar {
   /// Throws unless the table has this member's authorities.
   package func requireAuthorities() async throws(RPCStatus) {
-    _ = try await recordedAuthorities(for: "the state of the authorities")
+    _ = try await recordedAuthorities()
   }
 
   package func rotate(
@@ -21,7 +21,7 @@ extension Registrar {
     by actor: Martletpb.Actor
   ) async throws(RPCStatus) -> Martletpb.RotateAuthoritiesResponse {
     try refuseDuringAdoption("rotate the authorities")
-    var authorities = try await recordedAuthorities(for: "a rotation")
+    var authorities = try await recordedAuthorities()
     let state = authorities.state
     try checkMayRotate(state, isUrgent: request.isUrgent)
     // A thief may know the recovery key, or have set it.
@@ -98,7 +98,7 @@ extension Registrar {
     _ request: Martletpb.RetireAuthoritiesRequest,
     by actor: Martletpb.Actor
   ) async throws(RPCStatus) -> Martletpb.RetireAuthoritiesResponse {
-    let begun = try await recordedAuthorities(for: "a rotation").state
+    let begun = try await recordedAuthorities().state
     let own = log.table.certificates.first { $0.serial == actor.serial }
     guard !begun.isRotating || actor.serial.isEmpty || own?.generation == begun.newest else {
       throw RPCStatus(
@@ -148,7 +148,7 @@ extension Registrar {
     _ request: Martletpb.SetRecoveryKeyRequest,
     by actor: Martletpb.Actor
   ) async throws(RPCStatus) -> Martletpb.SetRecoveryKeyResponse {
-    let authorities = try await recordedAuthorities(for: "a recovery key")
+    let authorities = try await recordedAuthorities()
     let state = authorities.state
     guard !state.isUrgent else { throw CredentialLog.urgentRotation }
     _ = try keys(of: state.newest, in: authorities)

@@ -66,8 +66,7 @@ package struct Registrar: Sendable {
 
   /// Returns the authorities as the table has them, once the table also has the caller's certificate. The member must
   /// have caught up with a quorum.
-  func recordedAuthorities(for feature: String) async throws(RPCStatus) -> Authorities {
-    try await member.require(.safeguards, for: feature)
+  func recordedAuthorities() async throws(RPCStatus) -> Authorities {
     let isRecorded = await member.status.wait(atMost: log.patience) { [log, renewer] in
       log.table.authorities.map { renewer.authorities.isRelated(to: $0) } == true
     }
@@ -78,12 +77,6 @@ package struct Registrar: Sendable {
     try? await log.recordDiscoveries()
     keeper.follow()
     return renewer.authorities
-  }
-
-  /// Below feature level 7, credentials are issued without a record.
-  func authoritiesForIssuing() async throws(RPCStatus) -> (Authorities, isRecorded: Bool) {
-    guard member.status.featureLevel >= .safeguards else { return (renewer.authorities, false) }
-    return (try await recordedAuthorities(for: "issuing a credential"), true)
   }
 
   package func invite(
@@ -103,8 +96,8 @@ package struct Registrar: Sendable {
     )
     let urls = clientURLs
     guard !urls.isEmpty else { throw .unavailable("no member has published an HTTPS client URL") }
-    let (authorities, isRecorded) = try await authoritiesForIssuing()
-    if isRecorded, isReadReplica {
+    let authorities: Authorities = try await recordedAuthorities()
+    if isReadReplica {
       return try await delegate(.init(actor: actor, invite: request)).invite ?? .init()
     }
     guard !authorities.state.isUrgent else { throw CredentialLog.urgentRotation }
@@ -115,16 +108,14 @@ package struct Registrar: Sendable {
         ofCertificate: keys.client.certificate
       )
     else { throw .unavailable("this member's tls/client-ca.pem must have exactly one certificate") }
-    if isRecorded {
-      let record = Martletpb.TokenRecord(
-        id: invitation.memberID.rawValue,
-        issued: invitation.expires - seconds,
-        expires: invitation.expires,
-        isReadReplica: request.isReadReplica,
-        issuer: actor
-      )
-      try await log.commit(.init(actor: actor, token: record))
-    }
+    let record = Martletpb.TokenRecord(
+      id: invitation.memberID.rawValue,
+      issued: invitation.expires - seconds,
+      expires: invitation.expires,
+      isReadReplica: request.isReadReplica,
+      issuer: actor
+    )
+    try await log.commit(.init(actor: actor, token: record))
     member.logger.notice(
       "created a join token",
       metadata: ["invited-member-id": "\(invitation.memberID)", "valid-seconds": "\(seconds)"]
@@ -161,8 +152,8 @@ package struct Registrar: Sendable {
       let missing = RPCStatus(RequestError(AuthError.userNotFound))
       throw RPCStatus(missing.code, "\(missing.message); create it with `martletctl user add`")
     }
-    let (authorities, isRecorded) = try await authoritiesForIssuing()
-    if isRecorded, isReadReplica {
+    let authorities: Authorities = try await recordedAuthorities()
+    if isReadReplica {
       return try await delegate(.init(actor: actor, certificate: request)).certificate ?? .init()
     }
     let (certificate, record) = try issue(
@@ -173,7 +164,7 @@ package struct Registrar: Sendable {
       with: keys(of: authorities.state.active, in: authorities),
       of: authorities.state
     )
-    if isRecorded { try await log.commit(.init(actor: actor, certificates: [record])) }
+    try await log.commit(.init(actor: actor, certificates: [record]))
     member.logger.notice(
       "issued a client certificate",
       metadata: [

@@ -12,9 +12,11 @@ package struct Safeguards: Sendable {
   private let peer: ServerTLS?
 
   private static let storagePrefixes = ["encryption-", "audit-", "backup-", "setting-"]
-  /// Without these, a new member would reject requests that the others accept, or take a slow leader for lost.
+  /// Without these, a new member would reject requests that the others accept, take a slow leader for lost, or serve
+  /// other v2 keys.
   private static let sharedFlags: Set<String> = [
     "max-request-bytes", "max-txn-ops", "heartbeat-interval", "election-timeout",
+    "experimental-enable-v2v3",
   ]
   /// These have no effect unless their port asks for certificates.
   private static let clientFlags: Set<String> = [
@@ -49,7 +51,7 @@ package struct Safeguards: Sendable {
       flag.value = TextList.items(text).map { LocalMachine.absolute($0) }.joined(separator: ",")
     } else if name.hasSuffix("-file") || name == "audit-log" {
       flag.value = LocalMachine.absolute(text)
-    } else if name == "audit-reads" || name == "backup-retention" {
+    } else if ["audit-reads", "backup-retention", "experimental-enable-v2v3"].contains(name) {
       let content = Set(TextList.items(text)).sorted().joined(separator: ",")
       let hash = Digest.of(Array(content.utf8), .sha256)
       for byte in hash.prefix(8) { flag.digest = flag.digest << 8 | UInt64(byte) }

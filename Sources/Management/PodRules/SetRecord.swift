@@ -48,7 +48,7 @@ package struct SetRecord: Equatable, Sendable {
   /// Counts the foundings, recoveries and restores. Members of an earlier generation must not run.
   package var generation: UInt32 = 0
   /// The ID of the volume that began the first generation. Generations of different installations cannot be compared.
-  /// Nil if it is unknown, as for a cluster of release 0.4.0.
+  /// Nil if it is unknown.
   package var installation: MemberID?
   /// Nil until the generation has had a leader.
   package var clusterID: ClusterID?

@@ -1,3 +1,5 @@
+import MartletBase
+
 /// How often a series of runs has reached each named state. A state that none reaches is not tested, although all runs pass.
 package struct Coverage: Sendable {
   package private(set) var totals = Simulation.Counts()
@@ -19,8 +21,7 @@ package struct Coverage: Sendable {
   /// A table with the rarest state first.
   package var lines: [String] {
     func row(_ runs: String, _ times: String, _ state: String) -> String {
-      [runs, times].map { String(repeating: " ", count: max(0, 10 - $0.count)) + $0 + "  " }
-        .joined() + state
+      [runs, times].map { Columns.padded($0, to: 10, .right) + "  " }.joined() + state
     }
     let states = Simulation.Counter.allCases.sorted { runs[$0] < runs[$1] }
     return [row("runs", "times", "state")]

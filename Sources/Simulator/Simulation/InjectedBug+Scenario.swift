@@ -31,6 +31,7 @@ extension InjectedBug {
     case .backupNotReported: .status
     case .rotationHurried: .credentials
     case .lagUnnoticed: .silentWatch
+    case .leaderOverlooked: .succession
     }
   }
 

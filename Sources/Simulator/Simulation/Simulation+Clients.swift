@@ -172,8 +172,7 @@ extension Simulation {
     if error == .noLeader || error == .tooManyRequests || error == .diskFull { return true }
     guard case .membership = calls[number]?.request else { return calls[number] == nil }
     return error == .notLeader || error == .learnerNotReady || error == .notEnoughStarted
-      || error == .memberNotFound || error == .featureLevelTooLow
-      || error == .readReplicaNotPromotable
+      || error == .memberNotFound || error == .readReplicaNotPromotable
   }
 
   /// Sends a response to its client.

@@ -34,6 +34,7 @@ extension Simulation {
     } catch let error as LogError {
       return try startFailed(node, error)
     }
+    if !node.isStandby { try checkSuccession(by: member) }
     node.member = member
     note("starts", node, UInt64(node.lives), member.restoredIndex.rawValue)
     if !node.hasSecondHistory { try checkRestoredState(of: member) }
@@ -62,17 +63,6 @@ extension Simulation {
     guard member.store.stateHash == oracle.hashes[Int(index)],
       member.store.currentRevision.rawValue == oracle.revisions[Int(index)]
     else { throw Violation(.replay, "\(name) starts with a wrong state for index \(index)") }
-  }
-
-  /// Every other machine holds the feature level back until it is restarted, as in a rolling upgrade. In runs with read
-  /// replicas or a backup, which need the level early, only the joiners do.
-  func offeredLevel(of node: SimulatedNode) -> FeatureLevel {
-    if leadershipPlan?.hasReadReplicas == true || backup != nil
-      || scenario?.needsAdministration == true, !node.isJoiner
-    {
-      return .supported
-    }
-    return node.number % 2 == 1 && node.lives < 2 ? .initial : .supported
   }
 
   func openLog(
@@ -173,7 +163,6 @@ extension Simulation {
       votes[sent.term, default: [:]][sent.to, default: []].insert(from.id)
     }
     if from.damage.contains(.olderCopy) { return }
-    if damagePlan?.hasOldLeaders == true { message = message.withoutRepairFields }
     if message.kind == .readIndex { noteReadRequest(&message) }
     if message.kind == .readIndexResp { try readIndexFloors.check(message) }
     guard let to = sender.dial(message.to) else { return count(.unaddressed) }
@@ -222,9 +211,7 @@ extension Simulation {
       if node.damage.contains(.olderCopy) { return member.receiveWithOlderCopy(message) }
       member.learn(urls, of: sender)
       if let index = message.senderApplied { member.progress.note(applied: index, by: sender) }
-      let peer = nodes.first { $0.id == sender }
-      member.machine.peer(sender, offers: peer.map(offeredLevel))
-      if let peer { member.notePriority(of: peer) }
+      if let peer = nodes.first(where: { $0.id == sender }) { member.notePriority(of: peer) }
       do throws(RaftError) {
         try member.machine.receive(message)
       } catch {

@@ -36,8 +36,8 @@ extension Simulation {
   func noteReadRequest(_ request: inout RaftMessage) {
     let isChecked = scenario == nil || scenario == .readWithoutQuorum
     if isChecked { readIndexFloors.note(request, term: newestLeaderTerm, index: oracle.applied) }
-    // Leaders of 0.2.0 ignore the mark. Runs with an unrelated injected bug do not depend on it either.
-    if !isChecked || damagePlan?.hasOldLeaders == true { request.logTerm = .zero }
+    // Runs with an unrelated injected bug do not depend on the mark.
+    if !isChecked { request.logTerm = .zero }
   }
 
   /// Cuts off the leader together with one member, a learner if there is one, which then requests read indexes. The others

@@ -115,19 +115,16 @@ package struct CopyCheck: Sendable {
   }
 
   /// The only voter leads without receiving anything, so its clone could send entries to the original's learners. A directory
-  /// of an earlier release has no lineage yet, and is not suspected.
+  /// without a record of its place has no lineage yet, and is not suspected.
   private var mustReachItself: Bool {
     change == .files && !isConfirmed && members.voters.map(\.id.rawValue) == [claim.memberID]
       && recorded.lineage != Martletpb.IncarnationTable.unknownLineage
   }
 
-  /// A directory of an earlier release identifies itself by its unknown lineage.
   package var request: Martletpb.ClusterStateRequest {
-    let own: UInt64 =
-      change == .unrecorded && !isConfirmed ? recorded.lineage : recorded.presumedLineage
-    return Martletpb.ClusterStateRequest(
+    Martletpb.ClusterStateRequest(
       clusterID: members.clusterID.rawValue,
-      lineage: lineage ?? own,
+      lineage: lineage ?? recorded.presumedLineage,
       claim: change == .files && !isConfirmed ? .init(memberID: claim.memberID) : claim
     )
   }
@@ -173,7 +170,7 @@ package struct CopyCheck: Sendable {
       )
     }
     // An upgrade must not stop a member whose flags have always differed from the member list.
-    if change == .unrecorded, !isConfirmed, survey.reachesItself || survey.hasEarlierRelease {
+    if change == .unrecorded, !isConfirmed, survey.reachesItself {
       return .start(tableAtOwnAddress, bounds: nil)
     }
     if survey.reports.contains(where: \.isConnected) { return .wait(.previousIncarnation) }
@@ -268,11 +265,11 @@ package struct CopyCheck: Sendable {
     let isUnsuspected: Bool = isLatest && !survey.reports.contains(where: \.hasSeenCopies)
     // Nothing suggests a second directory, so the member does not wait for a quorum that could fence one.
     let isVouchedFor: Bool =
-      isConfirmed || (isListed && (isLatest || survey.hasEarlierRelease))
+      isConfirmed || (isListed && isLatest)
       || (change == .addressAndBoot && isUnsuspected && !survey.peers.isEmpty)
     guard survey.blocksEveryQuorum(where: { _ in true }) else {
       if isVouchedFor, round >= Self.patienceRounds { return .start(table, bounds: seen) }
-      return .wait(survey.hasEarlierRelease ? .consent : .quorum)
+      return .wait(.quorum)
     }
     // Two voters that cannot reach each other could each accept a copy of the other. Only one of them can have outlived the other.
     if survey.isOneOfTwoVoters, !isVouchedFor,

@@ -28,7 +28,7 @@ struct IncarnationSurvey {
     var running: [Martletpb.ClusterStateResponse] = []
     for response in responses where response.clusterID == copyCheck.members.clusterID.rawValue {
       let table: Martletpb.IncarnationTable =
-        response.incarnationReport?.incarnations ?? .earlierRelease
+        response.incarnationReport?.incarnations ?? .original
       let isRelated: Bool = table.presumedLineage == known.lineage
       if let report = response.incarnationReport, report.mayBeCopy {
         if response.memberID == claim.memberID {
@@ -58,8 +58,6 @@ struct IncarnationSurvey {
   var voterReports: [Martletpb.IncarnationReport] {
     peers.filter { voters.contains($0.memberID) }.compactMap(\.incarnationReport)
   }
-
-  var hasEarlierRelease: Bool { peers.contains { $0.incarnationReport == nil } }
 
   /// The member list of the most advanced peer.
   private var members: [Membershippb.Member] {

@@ -41,7 +41,7 @@ extension StartFacts {
     return KnownMembers(memberID: owner.memberID, table: table, logLocation: "")
   }
 
-  /// The member list of the last run. Nil if the member has not run since a tool or a release before 0.3.0 wrote its files.
+  /// The member list of the last run. Nil without `member/MEMBERS`, as after a tool has written the files.
   var known: KnownMembers? {
     guard case .member(let own) = directory.content, let saved = directory.members else {
       return diagnosis?.members ?? directory.members
@@ -64,7 +64,7 @@ extension StartFacts {
       plan.force = .spent
     } else if flags.forcesNewCluster {
       if let step = askPeers(within: Self.recoveryTimeout) { return step }
-      plan.force = wouldEvictQuorum(plan.owner) ? .needless : .applies
+      plan.force = try effectOfForce(on: plan.owner)
     }
     if let mark = directory.copyMark, mark.preventsStart, plan.force != .applies,
       flags.deployment != .pod
@@ -74,29 +74,15 @@ extension StartFacts {
     let claim: StartStep? = locate(&plan)
     let step: StartStep = if let step = try repairStep(&plan) { step } else { try dataStep(plan) }
     switch step {
-    case .ask, .discover: return step
+    case .ask, .discover, .listen: return step
+    case .open(let plan): return try searchForPredecessor(plan) ?? claim ?? step
     default: return claim ?? step
     }
   }
 
   /// Whether the directory is the one that last ran, and no copy of it; nil if that is unknown.
-  private var hasSameFiles: Bool? {
+  var hasSameFiles: Bool? {
     directory.location.flatMap { directory.place?.location?.isSame(as: $0) }
-  }
-
-  /// Whether peers that have a leader, and so later writes, would reach this process. A copy at another address evicts nobody.
-  private func wouldEvictQuorum(_ owner: LogMetadata) -> Bool {
-    let own = Martletpb.Incarnation(address: Martletpb.Incarnation.address(of: flags.peerURLs))
-    let isInPlace: Bool =
-      hasSameFiles == true
-      && (flags.peerURLs.isEmpty || own.isAt(directory.place?.incarnations.own?.address ?? ""))
-    return followers(besides: owner).contains { response in
-      guard let listed = response.members.first(where: { $0.id == owner.memberID }) else {
-        return false
-      }
-      return isInPlace || response.entry(of: flags)?.id == listed.id
-        || own.isAt(Martletpb.Incarnation.address(of: listed.peerURLs))
-    }
   }
 
   /// Sets the plan's place. Returns a claim if the directory has last run in another one.

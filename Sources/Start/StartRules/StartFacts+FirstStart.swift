@@ -8,19 +8,20 @@ import MartletReplica
 // A member without data founds a cluster or joins one.
 extension StartFacts {
   /// Founders start at different times, so a silent peer is normal.
-  private static let founderTimeout: Duration = .seconds(1)
+  static let founderTimeout: Duration = .seconds(1)
   private static let joinerTimeout: Duration = .seconds(10)
   /// For when taking a slow peer for an absent one would evict it, or prevent a repair.
   static let recoveryTimeout: Duration = .seconds(5)
 
-  /// Those of `--initial-cluster`, and those of the last run.
+  /// Those of `--initial-cluster`, those of the last run, and those that have called.
   private var peers: [ServerURL] {
     let given: [ServerURL] = (flags.initialCluster?.entries ?? []).filter { $0.name != flags.name }
       .flatMap(\.peerURLs)
     let listed: [String] = (known?.table.members ?? []).filter { $0.id != known?.memberID }.flatMap(
       \.peerURLs
     )
-    return given + listed.compactMap { try? ServerURL($0) }.filter { !given.contains($0) }
+    let others: [ServerURL] = listed.compactMap { try? ServerURL($0) } + (callers ?? [])
+    return given + others.filter { !given.contains($0) }
   }
 
   /// Nil if the peers have been asked, or there are none.
@@ -61,7 +62,9 @@ extension StartFacts {
     if case .empty = directory.content, flags.joins, plan.force == .applies {
       throw cannotForce(plan)
     }
-    return .open(plan)
+    // `martlet init` creates an authority, which no running member trusts.
+    guard case .empty = directory.content, flags.deployment == .flags else { return .open(plan) }
+    return try searchForPredecessor(plan) ?? .open(plan)
   }
 
   private func found() throws(Refusal) -> StartPlan {
@@ -71,9 +74,19 @@ extension StartFacts {
         "--initial-cluster must name this member, \(flags.name), and no peer URL twice"
       )
     }
-    for response in responses(from: table.clusterID) {
+    // A restore keeps the IDs of the members, but not that of the cluster.
+    let related: [PeerResponse] = responses(from: nil).filter {
+      $0.state.clusterID == table.clusterID.rawValue || $0.members.contains { $0.id == id }
+    }
+    for response in related {
       if response.state.removedIDs.contains(id.rawValue) { throw .removed }
       try checkIsNew(response.members.first { $0.id == id }, response)
+    }
+    let ids = Set<MemberID>(table.members.map(\.id))
+    if let restored = related.map({ MemberTable($0.state) }).first(where: {
+      $0.clusterID != table.clusterID && Set($0.members.map(\.id)) == ids
+    }) {
+      return StartPlan(id, in: restored.clusterID, from: StoredMetadata(joining: restored))
     }
     // Every founder must compute the same table, but each knows only its own name.
     if flags.hasInventedNames { table.forgetNames() }
@@ -96,7 +109,7 @@ extension StartFacts {
     if flags.deployment == .flags, let problem = mismatch(with: response) {
       throw Refusal(.flags, "error validating peerURLs {\(list)}: \(problem)")
     }
-    let table = MemberTable(response)
+    let table = MemberTable(response.state)
     guard let own = response.entry(of: flags), table[own.id] != nil else {
       throw Refusal(.peers, "no member of the cluster has this member's peer URL: {\(list)}")
     }
@@ -132,14 +145,5 @@ extension StartFacts {
       "the cluster requires encryption at rest (setting require-encryption); start this member "
         + "with --encryption-key-file"
     )
-  }
-}
-
-extension MemberTable {
-  /// Omits invalid entries.
-  init(_ response: PeerResponse) {
-    self.init(clusterID: ClusterID(response.state.clusterID))
-    for member in response.members where member.id != .none { try? add(member) }
-    for id in response.state.removedIDs where id != 0 { noteRemoved(MemberID(id)) }
   }
 }

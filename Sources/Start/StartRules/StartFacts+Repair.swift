@@ -87,7 +87,7 @@ extension StartFacts {
   ) throws(Refusal) -> KnownMembers {
     guard
       let table = known?.table
-        ?? responses(from: plan.owner.clusterID).first.map({ MemberTable($0) })
+        ?? responses(from: plan.owner.clusterID).first.map({ MemberTable($0.state) })
     else {
       throw Refusal(
         .damage,

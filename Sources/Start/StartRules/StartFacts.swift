@@ -14,6 +14,8 @@ package struct StartFacts {
   package var directory: DirectoryFacts
   /// The result of `StartStep.ask`; nil before it.
   package var responses: [PeerResponse]?
+  /// The result of `StartStep.listen`; nil before it.
+  package var callers: [ServerURL]?
   /// The result of `StartStep.claim`; nil before it.
   package var place: PlaceRecord?
   /// What the member has found when it last opened its files in this process, until a step has dealt with it.
@@ -52,6 +54,8 @@ package struct StartFlags: Sendable {
   package var admittedID: MemberID?
   package var forcesNewCluster: Bool = false
   package var isStandby: Bool = false
+  /// Whether the members of a running cluster on other machines could call the peer port.
+  package var isReachableByOthers: Bool = false
   package var hasEncryptionKey: Bool = false
   /// Why no handshake with a peer could succeed.
   package var peerCertificateDefect: String?

@@ -13,7 +13,7 @@ extension StartStep {
   package var outline: (action: String, summary: String) {
     let copied: String = "the directory was copied from a running member, and may lack the writes"
     return switch self {
-    case .discover, .ask: ("join", "the member gets the member list from its peers")
+    case .discover, .ask, .listen: ("join", "the member gets the member list from its peers")
     case .takeOver: ("take-over", "the member takes over etcd's data")
     case .claim: ("move", "the member has moved, and waits until its peers accept that")
     case .keepStore: ("restart", "\(copied) during the copy; the newer of its two stores is used")

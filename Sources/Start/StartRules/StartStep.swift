@@ -11,6 +11,8 @@ package enum StartStep {
   // These change no file.
   case discover
   case ask([ServerURL], timeout: Duration)
+  /// Finds out who calls the peer port.
+  case listen
 
   // After these, the start looks at the directory again.
   case takeOver
@@ -65,6 +67,7 @@ package struct Refusal: Error, CustomStringConvertible {
     case flags, certificate, peers, removed, copy, damage, space
     case lostData = "lost-data"
     case logLocation = "wal-dir"
+    case secondCluster = "second-cluster"
   }
 
   package let kind: Kind

@@ -1,6 +1,7 @@
 import Glibc
 import MartletBase
 import MartletConfiguration
+import MartletConversion
 import MartletCrypto
 import MartletEtcdFiles
 import MartletFiles
@@ -20,11 +21,14 @@ struct DirectorySurvey {
   private(set) var facts = DirectoryFacts(.empty)
   /// What was read for a take-over.
   private(set) var etcd: EtcdTakeOver.Source?
+  /// Set if the store is intact so far, and has to be converted.
+  private(set) var conversion: ConversionFacts?
   /// Set if another process has the lock. Its store and its log are then not read.
   private(set) var user: DataDirectoryError?
   /// Why the facts are incomplete. Damage is a fact instead.
   private(set) var failure: (any Error)?
   private let stamp: [String]
+  private let compressesStore: Bool
 
   enum Depth { case stateFiles, metadata, records }
 
@@ -36,6 +40,7 @@ struct DirectorySurvey {
   ) {
     self.directory = directory
     stamp = Self.stamp(of: directory)
+    compressesStore = configuration.source.compressesStore
     do { try directory.checkIsUnused() } catch { user = error }
     do {
       let takeOver = EtcdTakeOver(configuration)
@@ -119,10 +124,11 @@ struct DirectorySurvey {
     if data.damage == nil, facts.hasLog {
       try readLog(into: &data, of: LogMetadata(clusterID: cluster, memberID: id), key)
     }
+    if data.damage != nil { conversion = nil }
     facts.data = data
   }
 
-  private func readStores(
+  private mutating func readStores(
     into data: inout DataFacts,
     of cluster: ClusterID,
     _ key: SecretKey?,
@@ -130,6 +136,11 @@ struct DirectorySurvey {
   ) throws {
     func read(_ file: String, isVerified: Bool) throws -> DataFacts.Store? {
       if try LMDBStorage.isBlank(file) { return nil }
+      if let old = try OldStore(at: file, dataKey: key) {
+        if isVerified { try old.verify() }
+        conversion = ConversionFacts(of: directory, with: old, compresses: compressesStore)
+        return try DataFacts.Store { try old.metadata($0) }
+      }
       let base = try LMDBStorage.inspecting(file, key: key, isVerified: isVerified)
       defer { base.close() }
       return try DataFacts.Store { try base.metadata($0) }

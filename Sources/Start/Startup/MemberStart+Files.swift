@@ -29,16 +29,18 @@ extension MemberStart {
       facts.place = try await claim(copyCheck, record)
       facts.diagnosis = diagnosis
     case .rewriteIdentity(let known, let damage):
-      // The format and the mark of encryption are raised again when the member's files are opened.
+      // The mark of encryption is added again when the member's files are opened.
       try directory.writeIdentity(memberID: known.memberID, clusterID: known.table.clusterID)
       count(damage, "rewrote the damaged identity of the data directory")
       facts.diagnosis = diagnosis
     case .keepStore(let isLink):
+      try noteLostWrites()
       let link: String = DataDirectory.etcdDatabase(path: directory.path)
       try isLink ? Files.move(link, to: directory.databaseFile) : Files.remove(link)
       try Files.syncDirectory(directory.databasePath)
       logger.warning("\(step.summary)")
     case .reconcileLog(let mark, let keepsSegments):
+      try noteLostWrites()
       if let mark { try restartLog(at: mark, keepsSegments) }
       try RecordFile("\(directory.logPath)/\(SegmentNames.witness)").remove()
       logger.warning("\(step.summary)")
@@ -75,6 +77,7 @@ extension MemberStart {
       )
     case .completePromotion:
       do {
+        try convert(directory)
         try StandbyRecord(in: directory.path)?.promotion?.complete(
           in: directory,
           configuration,
@@ -88,6 +91,11 @@ extension MemberStart {
     default:
       preconditionFailure("\(step) is not performed here")
     }
+  }
+
+  /// The original of this copy was writing. Unless peers have those writes, their revisions must not be used again.
+  private func noteLostWrites() throws {
+    if !facts.flags.isStandby { try StateFile.raiseRevision.set(true, in: directory.path) }
   }
 
   /// The member's votes and acknowledgements, as far as they can still be read. Throws for the log of another member.

@@ -1,6 +1,7 @@
 import Glibc
 package import Logging
 package import MartletConfiguration
+import MartletConversion
 import MartletCrypto
 package import MartletEnrollment
 import MartletEtcdFiles
@@ -97,6 +98,12 @@ package final class MemberStart {
         if configuration.source.managed != nil, try !lock() { break }
         facts.responses = try await ask(urls, within: timeout)
         continue
+      case .listen:
+        // The peer port may need certificates from the directory.
+        if configuration.peerSecurity != nil, try !lock() { break }
+        facts.callers = try await listenForCallers()
+        if facts.callers?.isEmpty == false { facts.responses = nil }
+        continue
       case .becomeStandby:
         let plan = try StandbyPlan(configuration)
         let base = try await plan.waitForBase(logger)
@@ -166,7 +173,9 @@ package final class MemberStart {
       logger.warning("\(warning)")
     }
     if directory.identity?.isStandby == true { standby = try StandbyPlan(configuration) }
-    return try open(plan.repair?.step == .wait ? directory.staged() : directory, plan)
+    let used: DataDirectory = plan.repair?.step == .wait ? try directory.staged() : directory
+    try convert(used)
+    return try open(used, plan)
   }
 
   private func explain(_ plan: StartPlan) {
@@ -208,7 +217,7 @@ package final class MemberStart {
 
   private static func isDiskFull(_ error: any Error) -> Bool {
     switch error {
-    case StorageError.diskFull, DataDirectoryError.cannotCreate(_, ENOSPC): true
+    case StorageError.diskFull, is SpaceShortage, DataDirectoryError.cannotCreate(_, ENOSPC): true
     default: (error as? LogError)?.isDiskFull == true
     }
   }

@@ -1,5 +1,6 @@
 import Glibc
 import MartletConfiguration
+import MartletConversion
 import MartletEtcdFiles
 import MartletFiles
 import MartletLog
@@ -128,7 +129,7 @@ package struct Preflight {
     }
   }
 
-  /// Throws if a file is invalid. etcd and earlier releases accept some certificates that peers would reject.
+  /// Throws if a file is invalid. etcd accepts some certificates that peers would reject.
   private static func defect(
     of peers: PeerSecurityPlan,
     _ configuration: ResolvedConfiguration
@@ -149,8 +150,9 @@ package struct Preflight {
     return nil
   }
 
-  /// A member with data starts on a full disk, and serves reads.
+  /// A member with data starts on a full disk, and serves reads, unless its store has to be converted.
   private mutating func checkSpace(_ survey: DirectorySurvey) {
+    attempt("space") { try survey.conversion?.steps() }
     let path: String = survey.directory.path
     let places: [String] = [survey.directory.databasePath, path, Files.parent(of: path)]
     guard let free = places.lazy.compactMap(DiskSpace.freeBytes).first else { return }
@@ -161,9 +163,9 @@ package struct Preflight {
     guard free < likely else { return }
     let text: String =
       "the disk of \(path) has \(free >> 20) MiB free, and the member needs up to \(likely >> 20 + 1) MiB"
-    guard !hasFiles, survey.directory.identity == nil,
-      free < own + (survey.etcd?.storeBytesMin ?? 0)
-    else { return warnings.append(text) }
+    guard !hasFiles, survey.directory.identity == nil, free < own else {
+      return warnings.append(text)
+    }
     attempt("space") { throw StartError.failed("\(text): no space left on device") }
   }
 }

@@ -1,6 +1,7 @@
 import Glibc
 import Logging
 package import MartletConfiguration
+import MartletConversion
 import MartletJSON
 import MartletMember
 import MartletMemberFiles
@@ -56,6 +57,11 @@ package struct StartCheck {
     warnings +=
       notices.map { "\($0.setting): \($0.meaning ?? $0.message)" } + preflight.warnings
       + configuration.transportSecurityWarnings
+    if let bytes = survey.conversion?.neededBytes {
+      warnings.append(
+        "the store has an earlier format; a start first converts it, which needs up to \(bytes >> 20 + 1) MiB of disk space"
+      )
+    }
     if survey.user != nil {
       unchecked.append(
         "the data, and ports that are in use: a server runs on the directory, and must be stopped first"
@@ -103,6 +109,10 @@ package struct StartCheck {
         dependsOnPeers = true
         warnings.append("if no peer responds, the start fails: \(error)")
       }
+    case .listen:
+      unchecked.append("whether a running cluster has a member at this address")
+      facts.callers = []
+      return try predict(facts)
     case .claim(let copyCheck, let record):
       if copyCheck.members.members.count > 1 {
         unchecked.append("whether the original of this moved or copied directory still runs")

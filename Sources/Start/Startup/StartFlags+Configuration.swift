@@ -25,6 +25,10 @@ extension StartFlags {
     admittedID = source.admittedID.map { MemberID($0) }
     forcesNewCluster = source.forceNewCluster
     isStandby = !source.standbyOf.isEmpty
+    isReachableByOthers = [configuration.peerListeners, configuration.advertisePeerURLs].allSatisfy
+    {
+      $0.contains { !$0.isUnixSocket && (try? MemberAddress($0.host))?.isLoopback != true }
+    }
     hasEncryptionKey = configuration.keyring != nil
     hasInventedNames = !source.discoverySRV.isEmpty
     needsDiscovery = discovered == nil && source.usesDiscovery

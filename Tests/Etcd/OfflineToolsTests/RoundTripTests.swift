@@ -121,12 +121,12 @@ import Testing
   @Test func defragmentationKeepsEverything() throws {
     let path = try imported()
     let hash = try { try OfflineHash(of: OfflineStore(.dataDirectory(path), quiet), revision: 0) }()
-    let done = try OfflineDefragmentation(dataDirectory: path)
+    let done = try OfflineDefragmentation(dataDirectory: path, quiet)
     #expect(done.bytesAfter <= done.bytesBefore)
     let store = try OfflineStore(.dataDirectory(path), quiet)
     #expect(try OfflineHash(of: store, revision: 0).hash == hash.hash)
     // Nobody else can open the directory meanwhile.
-    #expect(throws: (any Error).self) { try OfflineDefragmentation(dataDirectory: path) }
+    #expect(throws: (any Error).self) { try OfflineDefragmentation(dataDirectory: path, quiet) }
     #expect(throws: (any Error).self) { try OfflineStore(.dataDirectory(path), quiet) }
   }
 
@@ -139,7 +139,7 @@ import Testing
       withIntermediateDirectories: true
     )
     #expect {
-      try OfflineDefragmentation(dataDirectory: directory.file("etcd"))
+      try OfflineDefragmentation(dataDirectory: directory.file("etcd"), quiet)
     } throws: { "\($0)".contains("is an etcd data directory") }
     #expect(directory.names == ["etcd"])
   }

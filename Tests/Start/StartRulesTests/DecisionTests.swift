@@ -121,6 +121,12 @@ struct DecisionTests {
       } ?? false
     }
 
+    /// Its files are as a restore writes them, and its peers know it as started.
+    var isRestoredBesideItsCluster: Bool {
+      hasPeers && facts.directory.members == nil && facts.flags.deployment != .pod
+        && state?.members[0].memberAttributes?.clientURLs.isEmpty == false
+    }
+
     func allows(_ step: StartStep?) -> Bool {
       let flags = facts.flags
       let directory = facts.directory
@@ -139,6 +145,7 @@ struct DecisionTests {
         return flags.isStandby || directory.standby == .promoted
       case (nil, .member(let own)):
         return own.isStandby || flags.isStandby || !hasMatchingData || directory.copyMark != nil
+          || isRestoredBesideItsCluster
       case (.some, .member)
       where directory.copyMark != nil && !isForced && flags.deployment != .pod: return false
       case (.beginRepair, _), (.continueRepair, _):

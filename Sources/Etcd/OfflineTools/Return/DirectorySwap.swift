@@ -105,6 +105,7 @@ struct DirectorySwap {
   private func setAside(logTo formerLog: String) throws {
     // Without a database, etcd would start empty. So an invalid one replaces the old one in one step.
     let formerDatabase: String = DataDirectory.etcdDatabase(path: work)
+    StoreLink(dataDirectory: path).removePlaceholder()
     if Files.isTaken(database), !Files.isTaken(formerDatabase) {
       try FileError.check(.rename, database) { link(database, formerDatabase) }
       try Files.syncDirectory(Files.parent(of: formerDatabase))

@@ -52,11 +52,6 @@ struct AdoptedStart: Sendable {
 
   private func begin() async throws -> String? {
     guard await member.waitUntilUpToDate() else { return "catching up with the leader" }
-    do throws(RPCStatus) {
-      try await member.require(.safeguards, for: "adopting a member")
-    } catch {
-      throw try undo(error.message)
-    }
     let own = renewer.authorities
     let recorded = log.table.authorities
     guard recorded.map(own.isRelated) == true else {

@@ -21,7 +21,6 @@ struct AdoptionSetup {
   let table: MemberTable
   /// Nil unless an earlier `martlet adopt` has completed.
   let saved: SavedSettings?
-  private let format: Int
 
   var files: ManagedFiles { ManagedFiles(dataDirectory: directory) }
 
@@ -48,7 +47,6 @@ struct AdoptionSetup {
     }
     self.own = own
     table = known.table
-    format = identity.format
     saved = try SavedSettings.read(dataDirectory: directory)
     guard saved == nil || saved?.adoptionStage != nil else {
       throw SetupError("member \(own.name) is already managed.")
@@ -88,12 +86,6 @@ struct AdoptionSetup {
   }
 
   private func newSettings() throws(SetupError) -> SavedSettings {
-    guard format >= FeatureLevel.safeguards.number else {
-      throw SetupError(
-        "the cluster is below \(FeatureLevel.safeguards.requirement). Upgrade all members first, and "
-          + "remove --max-feature-level; `martletctl status` shows their versions."
-      )
-    }
     var settings = SavedSettings(dataDirectory: directory)
     for path in [settings.path, files.directory]
     where Files.isTaken(path) && !StateFile.adopting.exists(in: directory) {

@@ -37,7 +37,7 @@ extension Registrar {
     guard settings.keepsOldAccess else {
       throw refusal("the token's cluster is already managed. Replace the member instead")
     }
-    _ = try await recordedAuthorities(for: "adopting a member")
+    _ = try await recordedAuthorities()
     guard !log.table.isRevoked(token: invitation.memberID.rawValue) else {
       throw RPCStatus(
         .permissionDenied,

@@ -7,7 +7,7 @@ import MartletTLS
 /// The authorities in a member's directory `tls`. The methods block on the disk.
 ///
 /// Once the log has recorded them, the file `authorities` is decisive, because a rotation can replace it atomically. The
-/// PEM files are derived from it. Until then, and in releases up to 0.3.0, there are only the PEM files.
+/// PEM files are derived from it. Until then, there are only the PEM files.
 struct AuthorityFile {
   var authorities: Authorities
   /// The member's peer and server certificate, if it lacks the keys to issue them again.

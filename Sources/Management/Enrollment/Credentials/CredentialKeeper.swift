@@ -100,7 +100,7 @@ package final class CredentialKeeper: Sendable {
   private func step(epochAge: Duration) async {
     follow()
     await fetchIfNeeded()
-    guard member.status.role.mayPropose, member.status.featureLevel >= .safeguards else { return }
+    guard member.status.role.mayPropose, member.status.featureLevel >= .minimum else { return }
     let tasks: FailingTasks = member.tasks
     await tasks.attempt("recording the authorities") { try await recordAuthorities() }
     await tasks.attempt("reporting the progress of a rotation") { try await reportProgress() }

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletFiles
 import MartletFlags
 import MartletHTTPClient
@@ -66,12 +67,13 @@ final class KubernetesAPI: Sendable {
 
   /// `path` is the resource, the name and the subresource. Throws `Refusal`, or another error if there is no response.
   @discardableResult
-  func call(
+  func call<Response: Decodable>(
     _ method: Method,
     _ path: String...,
-    group: String = "api/v1"
-  ) async throws -> JSONObject {
-    let parts: [String] = ([namespace] + path).map { PercentEncoding.encode($0) }
+    group: String = "api/v1",
+    as type: Response.Type = KubernetesObject.self
+  ) async throws -> Response {
+    let parts: [String] = ([namespace] + path).map { PercentCoding.encode($0.utf8) }
     let target: String = "/\(group)/namespaces/\(parts.joined(separator: "/"))"
     let resource = path[0]
     let deadline = ContinuousClock.now + Self.patience
@@ -92,9 +94,10 @@ final class KubernetesAPI: Sendable {
       )
       paces.withLock { $0[resource, default: Pace()].timeout = timeout }
       let (head, body) = try result.get()
-      if head.isSuccess { return try JSONObject(body) }
+      if head.isSuccess { return try JSONDocument.decode(type, from: body) }
       let message: String =
-        (try? JSONObject(body).text("message")) ?? "\(target): status \(head.status)"
+        (try? JSONDocument.decode(KubernetesObject.self, from: body))?.message
+        ?? "\(target): status \(head.status)"
       let refusal = Refusal(status: head.status, description: String(message.prefix(500)))
       guard refusal.isTemporary, head.retryAfter != nil || head.status == 429 else { throw refusal }
       let pause: Duration = min(max(head.retryAfter ?? .zero, .seconds(1)), Self.retryAfterMax)

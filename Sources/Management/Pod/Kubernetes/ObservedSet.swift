@@ -1,4 +1,3 @@
-import MartletJSON
 import MartletPodRules
 
 /// One reading of the StatefulSet and its record.
@@ -18,40 +17,33 @@ struct ObservedSet: Sendable {
           + "delete that key, the pods rebuild it from their volumes"
       )
     }
-    let set: JSONObject = try await api.call(
+    let set: StatefulSet = try await api.call(
       .get,
       "statefulsets",
       command.identity.setName,
-      group: "apis/apps/v1"
+      group: "apis/apps/v1",
+      as: StatefulSet.self
     )
-    guard let spec = try set.object("spec"), let replicas: UInt32 = try spec.integer("replicas")
-    else {
-      throw JSONObject.Mismatch()
-    }
+    let spec: StatefulSet.Spec = set.spec
     // With the other policy, the first pod would wait for a quorum, and the others for the first pod.
-    guard try spec.text("podManagementPolicy") == "Parallel",
-      try spec.object("ordinals")?.integer("start") ?? 0 == 0
-    else {
+    guard spec.podManagementPolicy == "Parallel", spec.ordinals?.start ?? 0 == 0 else {
       throw PodError("the StatefulSet needs podManagementPolicy: Parallel, and ordinals from 0")
     }
-    let annotations: JSONObject? = try set.object("metadata")?.object("annotations")
-    restoreURL = try annotations?.text("martlet/restore-from") ?? ""
-    view = SetView(record: record, replicas: min(Int(replicas), SetView.replicasMax))
-    view.recovery = try annotations?.text("martlet/recover") ?? ""
+    let annotations: [String: String] = set.metadata?.annotations ?? [:]
+    restoreURL = annotations["martlet/restore-from"] ?? ""
+    view = SetView(record: record, replicas: min(Int(spec.replicas), SetView.replicasMax))
+    view.recovery = annotations["martlet/recover"] ?? ""
     // A new installation must not ignore its snapshot.
     if view.recovery.isEmpty, restoreURL.hasPrefix("/") {
       view.recovery = SetRecord.Source.backup.rawValue
     }
-    if let pod = try spec.object("template")?.object("spec") {
-      view.isEphemeral = try Self.isEphemeral(command.dataDirectory, in: pod, of: spec)
-      if let seconds: UInt32 = try pod.integer("terminationGracePeriodSeconds") {
-        view.gracePeriod = .seconds(seconds)
-      }
+    let claims: [KubernetesObject] = spec.volumeClaimTemplates ?? []
+    if let pod = spec.template?.spec {
+      view.isEphemeral = claims.isEmpty && Self.isEphemeral(command.dataDirectory, in: pod)
+      if let seconds = pod.terminationGracePeriodSeconds { view.gracePeriod = .seconds(seconds) }
     }
     guard view.needsClaims else { return }
-    let templates: [String] = try (spec.objects("volumeClaimTemplates") ?? []).compactMap {
-      try $0.object("metadata")?.text("name")
-    }
+    let templates: [String] = claims.compactMap { $0.metadata?.name }
     for ordinal in view.replicas..<SetView.replicasMax {
       for template in templates {
         do {
@@ -67,25 +59,13 @@ struct ObservedSet: Sendable {
   }
 
   /// Whether the directory is in a volume that Kubernetes deletes with the pod.
-  private static func isEphemeral(
-    _ directory: String,
-    in pod: JSONObject,
-    of set: JSONObject
-  ) throws -> Bool {
-    guard try set.objects("volumeClaimTemplates")?.isEmpty ?? true else { return false }
-    let ephemeral: [String?] = try (pod.objects("volumes") ?? [])
-      .filter { try $0.object("emptyDir") != nil || $0.object("ephemeral") != nil }.map {
-        try $0.text("name")
-      }
-    let mounts: [JSONObject] = try (pod.objects("containers") ?? []).flatMap {
-      try $0.objects("volumeMounts") ?? []
-    }
-    .filter {
-      try directory.split(separator: "/").starts(
-        with: ($0.text("mountPath") ?? "").split(separator: "/")
-      )
-    }
-    return try !mounts.isEmpty && mounts.allSatisfy { try ephemeral.contains($0.text("name")) }
+  private static func isEphemeral(_ directory: String, in pod: StatefulSet.Pod) -> Bool {
+    let ephemeral: [String] = (pod.volumes ?? []).filter {
+      $0.emptyDir != nil || $0.ephemeral != nil
+    }.map(\.name)
+    let mounts: [StatefulSet.Mount] = (pod.containers ?? []).flatMap { $0.volumeMounts ?? [] }
+      .filter { directory.split(separator: "/").starts(with: $0.mountPath.split(separator: "/")) }
+    return !mounts.isEmpty && mounts.allSatisfy { ephemeral.contains($0.name) }
   }
 
   /// Throws a conflict if the record has changed since this reading.

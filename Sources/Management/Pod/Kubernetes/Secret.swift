@@ -9,7 +9,7 @@ struct Secret: Sendable {
   private var texts: [String: String] = [:]
 
   init(reading name: String, keys: [String], from api: KubernetesAPI) async throws {
-    let object: JSONObject
+    let object: KubernetesObject
     do {
       object = try await api.call(.get, "secrets", name)
     } catch let refusal as KubernetesAPI.Refusal where refusal.isNotFound {
@@ -17,16 +17,15 @@ struct Secret: Sendable {
         "the Secret \(name) does not exist. Create it without data, as `helm upgrade` does"
       )
     }
-    guard let version = try object.object("metadata")?.text("resourceVersion"), !version.isEmpty
-    else {
-      throw JSONObject.Mismatch()
+    guard let version = object.metadata?.resourceVersion, !version.isEmpty else {
+      throw JSONMismatch()
     }
     self.api = api
     self.name = name
     self.version = version
     for key in keys {
-      guard let bytes = Base64.decode((try object.object("data")?.text(key) ?? "").utf8) else {
-        throw JSONObject.Mismatch()
+      guard let bytes = Base64.decode((object.data?[key] ?? "").utf8) else {
+        throw JSONMismatch()
       }
       texts[key] = String(decoding: bytes, as: UTF8.self)
     }

@@ -6,6 +6,42 @@ import MartletPodRules
 extension SetRecord {
   private static let format: Int = 1
 
+  private struct Stored: Decodable {
+    let format: Int
+    let generation: UInt32
+    let cluster, installation: StoredID?
+    let backup, originalBackup, outage: String?
+    let founding: StoredFounding?
+    let pods: [Int: StoredPod]
+  }
+
+  private struct StoredFounding: Decodable {
+    let source: String
+    let volume: StoredID
+  }
+
+  private struct StoredPod: Decodable {
+    let volume: StoredID
+    let generation: UInt32
+    let hasData: Bool
+    let hasLeft, copy, dismissed: Bool?
+    let member, cluster, installation: StoredID?
+    let admitted: String?
+    let response: [UInt64]?
+  }
+
+  /// A number other than 0, in hexadecimal digits.
+  private struct StoredID: Decodable {
+    let value: UInt64
+
+    init(from decoder: any Decoder) throws {
+      guard let value = UInt64(try String(from: decoder), radix: 16), value != 0 else {
+        throw JSONMismatch()
+      }
+      self.value = value
+    }
+  }
+
   var json: String {
     let pods: [JSONValue.Field] = volumes.sorted { $0.key < $1.key }.map {
       ("\($0.key)", json(of: $0.key, $0.value))
@@ -43,60 +79,42 @@ extension SetRecord {
   }
 
   /// An empty text is a new record.
-  init(json: String) throws(JSONObject.Mismatch) {
+  init(json: String) throws(JSONMismatch) {
     self.init()
     guard !json.isEmpty else { return }
-    let object = try JSONObject(Array(json.utf8))
-    guard try object.integer("format") == Self.format else { throw .init() }
-    generation = try Self.required(object.integer("generation"))
-    clusterID = try object.id("cluster").map { ClusterID($0) }
-    backup = try object.text("backup") ?? ""
-    originalBackup = try object.text("originalBackup") ?? ""
-    installation = try object.id("installation").map { MemberID($0) }
-    outage = try object.text("outage").map { Outage(code: $0) }
-    if let claim = try object.object("founding") {
-      founding = Founding(
-        source: try Self.required(Source(rawValue: claim.text("source") ?? "")),
-        volume: MemberID(try Self.required(claim.id("volume")))
-      )
+    let stored: Stored = try JSONDocument.decode(Stored.self, from: json.utf8)
+    guard stored.format == Self.format else { throw JSONMismatch() }
+    generation = stored.generation
+    clusterID = stored.cluster.map { ClusterID($0.value) }
+    backup = stored.backup ?? ""
+    originalBackup = stored.originalBackup ?? ""
+    installation = stored.installation.map { MemberID($0.value) }
+    outage = stored.outage.map { Outage(code: $0) }
+    if let claim = stored.founding {
+      guard let source = Source(rawValue: claim.source) else { throw JSONMismatch() }
+      founding = Founding(source: source, volume: MemberID(claim.volume.value))
     }
-    for (name, pod) in try Self.required(object.object("pods")).objects() {
-      guard let ordinal = Int(name), (0..<SetView.replicasMax).contains(ordinal) else {
-        throw .init()
-      }
-      try read(pod, of: ordinal)
+    for (ordinal, pod) in stored.pods {
+      guard (0..<SetView.replicasMax).contains(ordinal) else { throw JSONMismatch() }
+      read(pod, of: ordinal)
     }
   }
 
-  private mutating func read(_ pod: JSONObject, of ordinal: Int) throws(JSONObject.Mismatch) {
-    var volume = PodVolume(id: MemberID(try Self.required(pod.id("volume"))))
-    volume.generation = try Self.required(pod.integer("generation"))
-    volume.hasData = try Self.required(pod.bool("hasData"))
-    volume.hasLeft = try pod.bool("hasLeft") ?? false
-    volume.installation = try pod.id("installation").map { MemberID($0) }
-    volume.isCopy = try pod.bool("copy") ?? false
-    volume.memberID = try pod.id("member").map { MemberID($0) }
-    volume.clusterID = try pod.id("cluster").map { ClusterID($0) }
+  private mutating func read(_ pod: StoredPod, of ordinal: Int) {
+    var volume = PodVolume(id: MemberID(pod.volume.value))
+    volume.generation = pod.generation
+    volume.hasData = pod.hasData
+    volume.hasLeft = pod.hasLeft ?? false
+    volume.installation = pod.installation.map { MemberID($0.value) }
+    volume.isCopy = pod.copy ?? false
+    volume.memberID = pod.member.map { MemberID($0.value) }
+    volume.clusterID = pod.cluster.map { ClusterID($0.value) }
     volumes[ordinal] = volume
     verdicts[ordinal] =
-      try pod.bool("dismissed") == true
-      ? .dismissed : pod.text("admitted").map { .admitted(token: $0) }
-    if let end: [UInt64] = try pod.integers("response") {
+      pod.dismissed == true ? .dismissed : pod.admitted.map { .admitted(token: $0) }
+    if let end = pod.response {
       outage?.responses[ordinal] =
         end.count == 2 ? .survivor(term: end[0], index: end[1]) : .unusable
     }
-  }
-
-  private static func required<Value>(_ value: Value?) throws(JSONObject.Mismatch) -> Value {
-    guard let value else { throw .init() }
-    return value
-  }
-}
-
-extension JSONObject {
-  fileprivate func id(_ name: String) throws(Mismatch) -> UInt64? {
-    guard let text = try text(name) else { return nil }
-    guard let id = UInt64(text, radix: 16), id != 0 else { throw Mismatch() }
-    return id
   }
 }

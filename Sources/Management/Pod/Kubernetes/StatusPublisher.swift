@@ -65,9 +65,8 @@ final class StatusPublisher: Sendable {
       "reason": reason, "message": message, "lastTransitionTime": time,
     ]
     let patch: JSONValue = ["status": ["conditions": .array([condition])]]
-    let uid: String? = try await api.call(.strategicMerge(patch), "pods", pod, "status").object(
-      "metadata"
-    )?.text("uid")
+    let uid: String? = try await api.call(.strategicMerge(patch), "pods", pod, "status").metadata?
+      .uid
     // `kubectl describe` omits the messages of conditions.
     guard status.needsOperator else { return }
     let subject: JSONValue = [

@@ -58,11 +58,8 @@ struct OpenMember: Sendable {
   /// Adds a learner unless it exists, and returns its token, which is empty unless the cluster is managed.
   func admit(_ id: MemberID, ordinal: Int, peerURL: String) async throws -> String {
     if local.status.memberList[id] == nil {
-      // After a take-over with a lost volume, the cluster lacks the feature level for names.
       let kind: MembershipChange.Kind =
-        local.status.featureLevel >= .memberRoles
-        ? .addNamed(name: identity.name(of: ordinal), peerURLs: [peerURL], isReadReplica: false)
-        : .add(peerURLs: [peerURL], isLearner: true)
+        .addNamed(name: identity.name(of: ordinal), peerURLs: [peerURL], isReadReplica: false)
       try await local.change(MembershipChange(kind, id))
     }
     guard let registrar else { return "" }

@@ -25,10 +25,21 @@ extension PodStart {
       return .unusable
     case .survivor:
       _ = try configuration()
-      return try await examine(["recover", "--dry-run", "--data-dir=\(files.directory)"])
+      return try await examine(recoverCommand + ["--dry-run"])
     case .copy:
       return try await staging { try await examine(["detach", "--from=\(files.directory)"] + $0) }
     }
+  }
+
+  /// The pods have already agreed that their cluster has no quorum.
+  var recoverCommand: [String] {
+    ["recover", "--skip-peer-check", "--data-dir=\(files.directory)"]
+  }
+
+  private struct LogEnd: Decodable {
+    let lastTerm: UInt64
+    let lastIndex: UInt64
+    let suspect: Bool?
   }
 
   /// Runs a command on the volume's data that reports the end of its log.
@@ -39,13 +50,10 @@ extension PodStart {
     let output: String = try await runTool(arguments + ["--write-out=json"])
     // Notes may precede and follow the result.
     let fields: Substring = output.split(separator: "{").last?.prefix { $0 != "}" } ?? ""
-    let result = try JSONObject(Array("{\(fields)}".utf8))
-    guard let term: UInt64 = try result.integer("lastTerm"),
-      let index: UInt64 = try result.integer("lastIndex")
-    else {
+    guard let end = try? JSONDocument.decode(LogEnd.self, from: "{\(fields)}".utf8) else {
       throw PodError("unexpected output of martletutl: \(output)")
     }
-    return .survivor(term: try result.bool("suspect") == true ? 0 : term, index: index)
+    return .survivor(term: end.suspect == true ? 0 : end.lastTerm, index: end.lastIndex)
   }
 
   /// Restores the backup or the snapshot to `VolumeFiles.staged`.
@@ -62,10 +70,7 @@ extension PodStart {
   }
 
   private func restoreCommand(_ source: String) -> [String] {
-    guard !source.hasPrefix("/") else {
-      let increase: UInt64 = StoredMetadata.newClusterRevisionIncrease
-      return ["snapshot", "restore", source, "--bump-revision=\(increase)", "--mark-compacted"]
-    }
+    guard !source.hasPrefix("/") else { return ["snapshot", "restore", source] }
     var arguments: [String] = [
       "backup", "restore", "--from=\(source)", "--temp-dir=\(files.staging)",
     ]

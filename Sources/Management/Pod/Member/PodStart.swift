@@ -64,7 +64,7 @@ struct PodStart: Sendable {
       try await setUp(["init", "--keep-data"])
       try label(generation)
     case .found(.survivor, let generation):
-      try await runTool(["recover", "--yes", "--data-dir=\(files.directory)"])
+      try await runTool(recoverCommand + ["--yes"])
       try label(generation)
     }
     Files.removeTree(files.staging)

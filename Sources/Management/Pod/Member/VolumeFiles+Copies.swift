@@ -17,7 +17,7 @@ extension VolumeFiles {
     try StoppedMember.tables(in: directory, keyring: keyring)
   }
 
-  /// The place of a directory whose label has none, such as etcd's or that of release 0.4.0. Nil while its member list
+  /// The place of a directory whose label has none, such as etcd's. Nil while its member list
   /// cannot be read, and so cannot lead a member anywhere either.
   func origin(isInUse: Bool) -> PodPlace? {
     guard hasData else { return isInUse ? nil : place }

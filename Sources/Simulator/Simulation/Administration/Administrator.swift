@@ -24,9 +24,7 @@ final class Administrator {
     simulation.later(simulation.milliseconds(50, 1200)) { [unowned self] in
       guard simulation.isFaulty else { return }
       scheduleStep()
-      guard let member = simulation.randomMember(),
-        member.machine.tables.featureLevel >= .safeguards
-      else { return }
+      guard let member = simulation.randomMember(), member.machine.hasMinimumLevel else { return }
       if simulation.random.oneIn(4) { return changeSetting(at: member) }
       try member.start { [unowned self] in await changeCredentials(at: $0) }
     }

@@ -41,7 +41,7 @@ extension Simulation {
   private func apply(as applicant: Applicant, _ node: SimulatedNode) {
     later(milliseconds(0, random.oneIn(2) ? 5 : 1000)) { [unowned self] in
       guard isFaulty, node.awaitsAdmission else { return }
-      guard let member = randomMember(), member.machine.tables.featureLevel >= .memberRoles else {
+      guard let member = randomMember(), member.machine.hasMinimumLevel else {
         return apply(as: applicant, node)
       }
       try member.start { [unowned self] host in

@@ -211,7 +211,7 @@ extension SimulatedMember {
           appliedIndex: status.applied.rawValue,
           diskFreeBytes: -1
         )
-        report.offeredLevel = member.simulation.offeredLevel(of: member.node).number
+        report.offeredLevel = FeatureLevel.supported.number
         report.isRepairing = member.node.repair != nil || status.condition == .stopped
         report.diskFailure = status.logState.failure ?? ""
         report.progress = .init(readiness: member.readiness.rawValue, hasRead: hasRead)

@@ -1,13 +1,10 @@
 import MartletArchiver
 import MartletBackupFormat
 import MartletBase
-package import MartletReplica
 package import MartletSimulatedDisks
 import MartletStorage
 
 extension MemoryStorage: ReplayStorage {
-  package func prepareFormat(for level: FeatureLevel) {}
-
   package func close(keepsFile: Bool) {
     if !keepsFile { disk.setContent(nil, at: path) }
   }

@@ -28,8 +28,6 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
   var revisions: [(time: UInt64, revision: Revision)] = []
   /// The peers that have failed to provide entries since the member has learned of its leader.
   private(set) var unhelpfulPeers: Set<MemberID> = []
-  /// The feature level when the member has become the leader.
-  private(set) var levelAtElection = FeatureLevel.initial
   private var leader: (id: MemberID, term: Term, since: UInt64) = (.none, .zero, 0)
   private(set) var logger = Logger(label: "") { _ in SwiftLogNoOpLogHandler() }
 
@@ -94,13 +92,11 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
     if replica.leader != .none, (replica.leader, replica.term) != (leader.id, leader.term) {
       // One search for entries may span several terms of the same leader.
       if replica.leader != leader.id { unhelpfulPeers = [] }
-      levelAtElection = machine.tables.featureLevel
       leader = (replica.leader, replica.term, process.monotonicNanoseconds)
     }
     return ArchiveHostStatus(
       replica: replica,
       leaderSince: MonotonicTime(nanoseconds: leader.since),
-      featureLevel: machine.tables.featureLevel,
       settingsVersion: machine.tables.settings.version,
       backupRecord: machine.tables.backup,
       hasPeers: machine.tables.members.members.count > 1,

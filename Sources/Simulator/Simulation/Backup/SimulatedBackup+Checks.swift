@@ -92,15 +92,13 @@ extension SimulatedBackup {
     }
   }
 
-  /// A leader may give up entries only if no peer provides them. There are three exceptions:
+  /// A leader may give up entries only if no peer provides them. There are two exceptions:
   /// - Entries beyond the buffer are dropped, because memory is bounded and clients do not wait for the backup.
   /// - An object that the target has acknowledged and then damaged or lost is a gap already. Members must release their
   ///   entries at some time, and the target can fail after that.
-  /// - Earlier releases send no entries below level 7, and cannot read a segment with an unknown start below level 8.
   func checkGap(at node: SimulatedNode) {
-    let level: FeatureLevel = plan.encryption == .rotated ? .provenance : .safeguards
     guard plan.bufferBytes == BackupPlan.ampleBufferBytes, let member = node.member,
-      let archiver = member.archiver, archiver.levelAtElection >= level
+      let archiver = member.archiver
     else { return }
     let end = archiver.store.listedEnd
     let peers = member.machine.confState
@@ -135,10 +133,9 @@ extension SimulatedBackup {
     return report
   }
 
-  /// Whether the backup and the standby have all revisions. A cluster whose level is too low has no backup.
+  /// Whether the backup and the standby have all revisions.
   var isAtRest: Bool {
     guard let machine = simulation.leader?.member?.machine else { return false }
-    if machine.tables.featureLevel < .changeStream { return true }
     return restore == nil && completeReport != nil && isStandbyCurrent(machine.tables.history)
   }
 

@@ -87,7 +87,7 @@ extension SimulatedBackup {
     let storage = MemoryStorage()
     storage.disk.setContent(content, at: storage.path)
     let increase: UInt64 =
-      simulation.random.oneIn(2) ? 0 : StoredMetadata.newClusterRevisionIncrease
+      simulation.random.oneIn(2) ? 0 : 1_000_000_000
     let promotion = Promotion(clusterID: Self.promotedID, revisionIncrease: increase)
     var members = MemberTable(clusterID: Self.promotedID)
     try members.add(Member(id: Self.standbyID, name: "standby", peerURLs: ["http://standby:2380"]))

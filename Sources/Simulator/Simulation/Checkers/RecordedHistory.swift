@@ -1,3 +1,4 @@
+import MartletBase
 import MartletProto
 
 /// A history that clients of real members recorded.
@@ -92,11 +93,10 @@ package struct RecordedHistory {
   }
 
   private static func bytes(_ word: Substring) throws(WordFault) -> [UInt8] {
-    let digits = word.utf8.compactMap { Character(UnicodeScalar($0)).hexDigitValue }
-    guard digits.count == word.utf8.count, digits.count.isMultiple(of: 2) else {
+    guard let bytes = Hex.decode(word) else {
       throw WordFault(reason: "invalid hexadecimal bytes: \(word.prefix(40))")
     }
-    return stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] * 16 + digits[$0 + 1]) }
+    return bytes
   }
 
   // MARK: Requests

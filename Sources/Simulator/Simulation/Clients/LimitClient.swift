@@ -9,9 +9,6 @@ final class LimitClient: SimulatedClient {
   override var pauseMillisecondsMax: Int { 2000 }
 
   override func next(_ simulation: Simulation) -> ClientRequest {
-    // Once a member has applied the level, every new entry follows it in the log.
-    let levels = simulation.nodes.compactMap { $0.member?.machine.tables.featureLevel }
-    guard levels.contains(where: { $0 >= .limits }) else { return .memberList }
     let prefix = Self.prefixes[simulation.random.below(Self.prefixes.count)]
     var limit = Martletpb.Limit(name: Array(prefix.utf8))
     if !simulation.random.oneIn(3) {

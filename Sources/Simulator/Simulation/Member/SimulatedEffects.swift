@@ -43,8 +43,6 @@ struct SimulatedEffects: ReplicaEffects {
     member.simulation.count(.autoCompactions)
   }
 
-  func require(_ level: FeatureLevel) {}
-
   func noteFailure(_ failure: ReplicaFailure) {
     member.attempt {
       if case .needsRepair(let cause, let state) = failure {

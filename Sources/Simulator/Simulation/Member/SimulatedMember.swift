@@ -191,7 +191,6 @@ final class SimulatedMember {
     configuration.leaseExtensionNanoseconds = electionNanoseconds
     configuration.ticksPerSecond = Int(1_000_000_000 / Simulation.tickNanoseconds)
     configuration.catchUpEntriesMax = simulation.catchUpEntriesMax
-    configuration.offeredLevel = simulation.offeredLevel(of: node)
     if let plan = simulation.leadershipPlan, !node.isStandby {
       configuration.leaderPriority = plan.priorities[node.number]
       configuration.advancesFirstTimeout = plan.advancesFirstTimeout

@@ -22,8 +22,6 @@ enum Damage {
 struct DamagePlan {
   /// Whether damage may leave a single intact voter. Otherwise the intact voters are a quorum at the time.
   let isReckless: Bool
-  /// Whether leaders are of a release that knows nothing of repairs.
-  let hasOldLeaders: Bool
   /// Whether members only report damage, as a bug could make all of them do, although their files are intact.
   let isImaginary: Bool
 
@@ -32,7 +30,6 @@ struct DamagePlan {
     var random = SeededGenerator(seed: ~seed)
     guard broken?.needsDamage != false, !random.oneIn(5) else { return nil }
     isReckless = random.oneIn(3)
-    hasOldLeaders = random.oneIn(4)
     isImaginary = broken == nil ? random.oneIn(8) : broken == .setAsideWithoutOffer
   }
 }
@@ -280,15 +277,5 @@ extension SimulatedMember {
     else { return }
     // The next turn reports the error.
     try? machine.receive(message)
-  }
-}
-
-extension RaftMessage {
-  /// The message as a leader of 0.2.0 sends or understands it.
-  var withoutRepairFields: RaftMessage {
-    var message = self
-    if kind == .appResp { message.context = 0 }
-    if kind == .heartbeat { message.logTerm = .zero }
-    return message
   }
 }

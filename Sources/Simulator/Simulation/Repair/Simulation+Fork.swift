@@ -18,7 +18,7 @@ extension Simulation {
     return backup == nil && !hasLimits && !mismatches.hasFaults && !isUnrepairable
       && memberNodes.count == 3
       && oracle.membership.voters.count == 3
-      && leader?.member?.machine.tables.featureLevel ?? .initial >= .safeguards
+      && leader?.member?.machine.hasMinimumLevel == true
   }
 
   func fork() throws {

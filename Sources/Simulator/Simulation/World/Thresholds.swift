@@ -62,7 +62,7 @@ struct Thresholds {
   /// A new store, whose revisions may go through the record codec.
   mutating func nextStore() -> MemoryDisk.Content {
     let key: SecretKey? = choose(nil, SecretKey([UInt8](repeating: 7, count: SecretKey.byteCount)))
-    let encoding = StoreEncoding(isChecked: true, compresses: choose(true, false), key: key)
+    let encoding = StoreEncoding(compresses: choose(true, false), key: key)
     return choose(false, true) ? MemoryDisk.Content(encoding: encoding) : MemoryDisk.Content()
   }
 

@@ -43,6 +43,8 @@ package enum Invariant: String, Sendable {
   case keptFiles = "D6"
   /// A member with a second history stops serving, raises an alarm, and waits for an operator.
   case secondHistory = "D7"
+  /// A recovery is refused beside a leader or a member with later writes, and never because of members that do not respond.
+  case succession = "D8"
   /// An object of the backup is written once, has only committed entries, and is encrypted if the backup is.
   case backupObjects = "B1"
   /// Pruning keeps the retention period and a verified base snapshot.

@@ -19,23 +19,23 @@ package struct ServiceDiscovery {
   /// member's own URL gets its name, and the others are numbered.
   package func initialCluster() async throws -> String {
     let suffix = source.discoverySRVName.isEmpty ? "" : "-\(source.discoverySRVName)"
-    var parts: [String] = []
+    var urls: [ServerURL] = []
     var failures: [String] = []
-    var hasSelf = false
     for (service, scheme) in [("etcd-server-ssl", "https"), ("etcd-server", "http")] {
       let name = "_\(service)\(suffix)._tcp.\(source.discoverySRV)"
       do {
         let records = try await ServiceLookup.records(of: name, server: source.discoveryResolver)
-        for record in records {
-          let text = "\(scheme)://\(record.target):\(record.port)"
-          let url = try ServerURL(text)
-          let isSelf = advertisePeerURLs.contains { PeerURLs.areEqual([$0], [url]) }
-          hasSelf = hasSelf || isSelf
-          parts.append("\(isSelf ? source.name : otherName(parts.count))=\(text)")
-        }
+        urls += try records.map { try ServerURL("\(scheme)://\($0.target):\($0.port)") }
       } catch {
         failures.append("\(error)")
       }
+    }
+    var parts: [String] = []
+    var hasSelf = false
+    for url in urls where !isOtherScheme(url, of: urls) {
+      let isSelf = advertisePeerURLs.contains { PeerURLs.areEqual([$0], [url]) }
+      hasSelf = hasSelf || isSelf
+      parts.append("\(isSelf ? source.name : otherName(parts.count))=\(url)")
     }
     guard !parts.isEmpty else {
       throw StartError.failed(
@@ -50,6 +50,12 @@ package struct ServiceDiscovery {
       )
     }
     return parts.joined(separator: ",")
+  }
+
+  /// Records of both kinds for one host and port describe one member, which is taken to have the same scheme as this one.
+  private func isOtherScheme(_ url: ServerURL, of urls: [ServerURL]) -> Bool {
+    url.isSecure != advertisePeerURLs.contains(where: \.isSecure)
+      && urls.contains { $0.host == url.host && $0.port == url.port && $0.isSecure != url.isSecure }
   }
 
   /// A name for another founder, of which the records have only the address. Members tell their real names once
