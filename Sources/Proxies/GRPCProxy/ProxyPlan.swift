@@ -9,6 +9,7 @@ import MartletRPC
 import MartletRPCServer
 import MartletSockets
 import MartletTLS
+import MartletURLs
 package import NIOCore
 
 /// The flags of `martlet grpc-proxy start`.
@@ -172,15 +173,9 @@ package struct ProxyPlan: ProxyService {
 extension RPCAddress {
   /// Reads `host:port` or `scheme://host:port`. Without a host, the address is 0.0.0.0.
   init?(endpoint text: String) {
-    var rest = text[...]
-    let lowered = text.lowercased()
-    for scheme in ["http://", "https://"] where lowered.hasPrefix(scheme) {
-      rest = rest.dropFirst(scheme.count)
-    }
-    if rest.hasSuffix("/") { rest = rest.dropLast() }
-    guard !rest.contains("/"), let address = HostAndPort(rest), let port = address.portNumber
+    guard let url = URLParts(endpoint: text), url.isHTTP, !url.hasPath, let port = url.port
     else { return nil }
-    self = .host(address.host.isEmpty ? "0.0.0.0" : String(address.host), port: Int(port))
+    self = .host(url.host.isEmpty ? "0.0.0.0" : url.host, port: port)
   }
 }
 

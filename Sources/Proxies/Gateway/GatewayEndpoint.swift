@@ -1,4 +1,4 @@
-import MartletBase
+import MartletURLs
 
 /// A server behind the gateway.
 package struct GatewayEndpoint: Hashable, Sendable, CustomStringConvertible {
@@ -20,17 +20,11 @@ package struct GatewayEndpoint: Hashable, Sendable, CustomStringConvertible {
   /// Reads `host:port`. A scheme and a path, as in `https://host:2379/`, are ignored. Returns nil when
   /// the text is not an endpoint.
   package init?(_ text: String) {
-    var rest = text[...]
-    let lowered = text.lowercased()
-    if let scheme = Self.schemes.first(where: { lowered.hasPrefix($0) }) {
-      rest = rest.dropFirst(scheme.count)
-      rest = rest.prefix { $0 != "/" }
-    }
-    guard let address = HostAndPort(rest), let port = address.portNumber else { return nil }
-    self.init(host: String(address.host), port: Int(port))
+    guard let url = URLParts(endpoint: text), url.isHTTP || url.scheme == "unix",
+      let port = url.port
+    else { return nil }
+    self.init(host: url.host, port: port)
   }
-
-  private static let schemes = ["http://", "https://", "unix://"]
 
   package var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 }

@@ -11,7 +11,7 @@ extension ConfigurationLoader {
     clientProtections + [
       "peer-cert-file", "peer-auto-tls", "peer-client-cert-auth", "peer-trusted-ca-file",
       "peer-crl-file", "peer-cert-allowed-cn", "peer-cert-allowed-hostname", "encryption-key-file",
-      "backup-key-file",
+      "backup-key-file", "backup-url",
     ]
 
   /// For a flag, another one that gives the same protection.

@@ -62,7 +62,7 @@ extension LoadedConfiguration {
 
 /// Makes a configuration from flags, environment variables and a file. A flag takes precedence over
 /// a variable, and a variable over the default. When there is a file, flags and variables are
-/// ignored. The settings that a managed member has saved come just before the defaults.
+/// ignored, except for a data directory that it lacks. The settings that a managed member has saved come just before the defaults.
 struct ConfigurationLoader {
   enum Source {
     case flag
@@ -184,13 +184,22 @@ struct ConfigurationLoader {
       let hint = NearestName.hint(for: key, among: FlagTable.names)
       note(key, "configuration file key is unknown and ignored.\(hint)")
     }
-    for (name, _) in flags.given where name != "config-file" {
+    // Otherwise the data would be in the working directory, and not on the volume that was meant for it.
+    let usesNamedDirectory: Bool =
+      given["data-dir"] == nil && !SavedSettings(dataDirectory: dataDirectory).hasData
+    let exempt: [String] = ["config-file"] + (usesNamedDirectory ? ["data-dir"] : [])
+    if usesNamedDirectory, flags.isSet("data-dir") {
+      given["data-dir"] = (flags["data-dir"], .flag)
+    }
+    for (name, _) in flags.given where !exempt.contains(name) {
       note("--\(name)", "flag is ignored because a configuration file is used")
     }
     for (flag, variable, text) in variables.values where flag.name != "config-file" {
       // Bitnami's scripts write this variable into their file.
       if flag.name == "initial-cluster", path == BitnamiContainer.configurationFile {
         given[flag.name] = (text, .variable(variable))
+      } else if exempt.contains(flag.name), let known = FlagTable.flag(flag.name) {
+        take(text, for: known, from: variable)
       } else {
         note(variable, "environment variable is ignored because a configuration file is used")
       }

@@ -1,3 +1,5 @@
+import MartletFiles
+
 /// Repairs environment variables that were loaded from a file with a byte order mark or Windows
 /// line ends, by a program that took these for parts of names and values.
 enum EnvironmentText {
@@ -6,8 +8,7 @@ enum EnvironmentText {
   static func cleaned(_ environment: [String: String]) -> [String: String] {
     var cleaned: [String: String] = [:]
     for (name, value) in environment.sorted(by: { $0.key < $1.key }) {
-      let hasMark = name.unicodeScalars.first == "\u{FEFF}"
-      let name = hasMark ? String(name.unicodeScalars.dropFirst()) : name
+      let name = (try? EditedFile.text(of: Array(name.utf8))) ?? name
       let end = value.lastIndex { !$0.isNewline }
       cleaned[name] = end.map { String(value[...$0]) } ?? ""
     }

@@ -233,7 +233,7 @@ package enum FlagTable {
     ServerFlag(
       "max-feature-level",
       .integer(\.maxFeatureLevel),
-      "Hold the cluster at this feature level, so that members can be downgraded (0: no "
+      "Hold the cluster at this feature level, so that members can be downgraded (at least 8, or 0 for no "
         + "limit). Not in etcd."
     ),
     ServerFlag(

@@ -59,18 +59,6 @@ extension ServerConfiguration {
       return try resolveKeepingOldAccess(adoption)
     }
     try checkSingleFlags()
-    guard managed == nil || offeredLevel >= .limits else {
-      throw .invalid(
-        "--max-feature-level must be at least \(FeatureLevel.limits) for a member of `martlet init` or "
-          + "`martlet join`, because earlier releases cannot run such a member."
-      )
-    }
-    guard encryptionKeyFile.isEmpty || offeredLevel >= .checkedRecords else {
-      throw .invalid(
-        "--encryption-key-file cannot be used with a --max-feature-level below "
-          + "\(FeatureLevel.checkedRecords), because earlier releases cannot read encrypted data."
-      )
-    }
     let clientListeners = try Self.listeners(listenClientURLs, of: "listen-client-urls")
     let httpListeners =
       try listenClientHTTPURLs.isEmpty

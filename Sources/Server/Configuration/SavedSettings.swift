@@ -11,7 +11,7 @@ package struct SavedSettings: Hashable, Sendable {
   package let dataDirectory: String
   /// By the names of the flags. Several addresses are separated by commas.
   package var values: [String: String] = [:]
-  /// The values that were taken from the machine instead of a flag. The file has them in comments, which earlier releases ignore.
+  /// The values that were taken from the machine instead of a flag. The file has them in comments.
   private var detected: [String: String] = [:]
 
   private static let heading = """

@@ -1,4 +1,5 @@
 import MartletFlags
+import MartletReplica
 
 extension ServerConfiguration {
   /// Limits for configured values; units are in the names.
@@ -38,7 +39,14 @@ extension ServerConfiguration {
     errors.attempt(
       try Self.check(leaderPriority, in: 0...Bound.leaderPriorityMax, "leader-priority")
     )
-    errors.attempt(try Self.check(maxFeatureLevel, in: 0...Int.max, "max-feature-level"))
+    if maxFeatureLevel != 0, maxFeatureLevel < FeatureLevel.minimum.number {
+      errors.add(
+        .invalid(
+          "--max-feature-level must be at least \(FeatureLevel.minimum), or 0 (got \(maxFeatureLevel)). "
+            + "Remove it: a downgrade to the previous release needs no lower level."
+        )
+      )
+    }
     errors.attempt(try Self.check(storeCacheBytes, in: 0...Int.max, "store-cache-bytes"))
     errors.attempt(
       try Self.check(

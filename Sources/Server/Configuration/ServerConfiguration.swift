@@ -104,7 +104,7 @@ public struct ServerConfiguration: Hashable, Sendable {
   public var autoPromoteLearners = false
   /// Leadership moves to the healthy voter with the highest value, from 0 to 1000.
   public var leaderPriority = 0
-  /// The highest feature level to which this member lets the cluster rise; 0 for the highest that it supports. Holding
+  /// The highest feature level to which this member lets the cluster rise: at least 8, or 0 for the highest that it supports. Holding
   /// the level back after an upgrade keeps a downgrade possible.
   public var maxFeatureLevel = 0
   /// Whether to make a one-member cluster out of the data that this member has.

@@ -11,8 +11,8 @@ struct JSONMismatch: Error, CustomStringConvertible {
 ///
 /// It follows proto3's JSON mapping: a field has either of its names, an integer is a number or a string,
 /// also as `1.0` or `1e0`, an enum is a name or a number, bytes are base64, and null stands for the default.
-/// When a name occurs twice, or two fields of one oneof do, the last one counts. Unknown names of fields and
-/// of enum values are ignored, unless `isStrict`.
+/// When a name occurs twice, or two fields of one oneof do, the last one counts. Unknown fields are ignored,
+/// unless `isStrict`. An unknown name of an enum value is an error, because the default would have another meaning.
 struct JSONMessageDecoder {
   let text: UnsafeRawBufferPointer
   let rows: ContiguousArray<JSONTape.Row>
@@ -129,7 +129,7 @@ struct JSONMessageDecoder {
     var element = index + 1
     while element < end {
       if field.kind.isNumber {
-        if let number = try varint(field, at: element) { writer.append(varint: number) }
+        writer.append(varint: try varint(field, at: element))
       } else {
         try value(field, at: element, isExplicit: true, into: &writer)
       }
@@ -169,7 +169,8 @@ struct JSONMessageDecoder {
       guard bytes(at: index, into: &writer) else { throw invalid(field, index) }
       if isExplicit || writer.count > start { writer.closeField(field.number, since: start) }
     default:
-      guard let number = try varint(field, at: index), isExplicit || number != 0 else { return }
+      let number: UInt64 = try varint(field, at: index)
+      guard isExplicit || number != 0 else { return }
       writer.append(varint: UInt64(field.number << 3))
       writer.append(varint: number)
     }
@@ -192,8 +193,8 @@ struct JSONMessageDecoder {
     }
   }
 
-  /// The value of a number, Boolean or enum field, as a varint; nil for an unknown name of an enum value.
-  private func varint(_ field: JSONSchema.Field, at index: Int) throws(JSONMismatch) -> UInt64? {
+  /// The value of a number, Boolean or enum field, as a varint.
+  private func varint(_ field: JSONSchema.Field, at index: Int) throws(JSONMismatch) -> UInt64 {
     let row = rows[index]
     let number: UInt64?
     switch field.kind {
@@ -205,11 +206,10 @@ struct JSONMessageDecoder {
       }
     case .enum(let names):
       if row.kind == .plainString || row.kind == .escapedString {
-        let known = names.numbers[unescaped(text(row))]
-        guard known != nil || !isStrict else { throw invalid(field, index) }
-        return known.map(Self.varint)
+        number = names.numbers[unescaped(text(row))].map(Self.varint)
+      } else {
+        number = integer(row, Int32.self).map(Self.varint)
       }
-      number = integer(row, Int32.self).map(Self.varint)
     case .int32: number = integer(row, Int32.self).map(Self.varint)
     case .uint32: number = integer(row, UInt32.self).map(UInt64.init)
     case .uint64: number = integer(row, UInt64.self)

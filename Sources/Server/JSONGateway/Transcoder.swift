@@ -57,13 +57,17 @@ package enum Transcoder {
 package struct JSONMessageSequence {
   private let type: Int
   private let text: [UInt8]
-  /// etcd ignores unknown names. In Martlet's own calls, that would make a mistyped `dry_run` a real run.
+  /// etcd ignores unknown names. That would make a write with a mistyped `compare` unconditional, and a `dry_run` a real one.
   private let isStrict: Bool
   private var offset = 0
 
+  private static let writes: Set<String> = [
+    "etcdserverpb.PutRequest", "etcdserverpb.DeleteRangeRequest", "etcdserverpb.TxnRequest",
+  ]
+
   package init(_ descriptor: MessageDescriptor, text: [UInt8]) {
     type = JSONSchema.all.position(of: descriptor)
-    isStrict = descriptor.name.hasPrefix("martletpb.")
+    isStrict = descriptor.name.hasPrefix("martletpb.") || Self.writes.contains(descriptor.name)
     self.text = text
   }
 

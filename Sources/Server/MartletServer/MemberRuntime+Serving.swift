@@ -297,8 +297,8 @@ extension MemberRuntime {
     duration == .zero ? .hours(24 * 365) : TimeAmount(duration)
   }
 
-  /// Suspends until there is a leader, this member has published its name and client URLs through
-  /// the log, and it has applied what the cluster had acknowledged. If it served earlier, a
+  /// Suspends until there is a leader, the cluster is at the minimum feature level, this member has published its name and
+  /// client URLs through the log, and it has applied what the cluster had acknowledged. If it served earlier, a
   /// client's request could come back in the leader's snapshot, which has no responses, and the
   /// client would wait in vain.
   ///
@@ -315,7 +315,9 @@ extension MemberRuntime {
     while true {
       let isPublished = await context.status.wait(atMost: Self.failureCheckInterval) { [context] in
         let members = context.status.memberList
-        guard context.status.hasLeader, let own = members[context.memberID] else { return false }
+        guard context.status.hasLeader, context.status.featureLevel >= .minimum,
+          let own = members[context.memberID]
+        else { return false }
         // Founding members have their names from the start, so only the client URLs show that this
         // member has published itself.
         return !own.clientURLs.isEmpty
@@ -332,10 +334,9 @@ extension MemberRuntime {
       }
       if .now >= lastWarning + Self.readyWarningInterval {
         lastWarning = .now
+        let obstacle: String = await obstacleToReadiness()
         context.logger.warning(
-          members.members.count > 1
-            ? "not ready: waiting for other members"
-            : "not ready: waiting for the first write to the log",
+          "not ready: \(obstacle)",
           metadata: [
             "leader": "\(context.status.current.leader)",
             "members": "\(members.members.map { "\($0.id)" }.joined(separator: ","))",
@@ -345,6 +346,16 @@ extension MemberRuntime {
       try checkFailure()
       try Task.checkCancellation()
     }
+  }
+
+  private func obstacleToReadiness() async -> String {
+    guard context.status.memberList.members.count > 1 else {
+      return "waiting for the first write to the log"
+    }
+    guard context.status.hasLeader, await local.waitUntilUpToDate(),
+      context.status.featureLevel < .minimum
+    else { return "waiting for other members" }
+    return UpgradePath.lowLevel
   }
 
   private func checkFailure() throws {

@@ -24,6 +24,8 @@ extension RequestError {
     case .leaseProvided: RPCStatus(.invalidArgument, .leaseProvided)
     case .tooManyOperations: RPCStatus(.invalidArgument, .tooManyOperations)
     case .duplicateKey: RPCStatus(.invalidArgument, .duplicateKey)
+    case .invalidCompare:
+      RPCStatus(.invalidArgument, "etcdserver: invalid result or target of a compare")
     case .invalidSortOption: RPCStatus(.invalidArgument, .invalidSortOption)
     case .compacted: RPCStatus(.outOfRange, .compacted)
     case .futureRevision: RPCStatus(.outOfRange, .futureRevision)

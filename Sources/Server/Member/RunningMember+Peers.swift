@@ -38,7 +38,8 @@ extension RunningMember {
         return nil
       },
       isRemoved: { status.memberList.isRemoved($0) },
-      selfRemoved: { _ in
+      selfRemoved: { peer in
+        guard status.believesRemoval(by: peer) else { return }
         mailbox.post(.call(ReplicaCall.confirmOwnRemoval().responding { _ in }))
         fatal.fail("\(StartError.removed)", isRemoval: true)
       }
@@ -54,12 +55,13 @@ extension RunningMember {
       )
     }
     handlers.applied = { peer, index, isProbe in
-      // Probes stand in for missing heartbeats, and for those of an earlier release. Other peers may have another history.
+      // Probes stand in for missing heartbeats. Other peers may have another history.
       if isProbe, ![.none, peer].contains(status.current.leader) { return }
       status.progress.note(applied: index, by: peer)
     }
     handlers.selfIsCopy = { fatal.fail(place.noteRival(hasReplacedThis: false)) }
     handlers.selfIsReplaced = { fatal.fail(place.noteRival(hasReplacedThis: true)) }
+    handlers.clusterLevel = { status.featureLevel }
     handlers.offered = { mailbox.post(.offered($0, $1)) }
     handlers.priority = { mailbox.post(.priority($0, $1)) }
     handlers.distant = { mailbox.post(.distant($0, near: $1)) }
@@ -112,7 +114,7 @@ extension PeerConfiguration {
     reusesPort = source.socketReusePort
     sourceAddress = source.peerSourceAddress
     advertisedURLs = source.givenPeerURLs
-    levels = PeerLevels(offered: source.offeredLevel)
+    offeredLevel = source.offeredLevel
   }
 }
 

@@ -155,7 +155,6 @@ package final class RunningMember: Sendable {
         installed: { results.markGap() },
         reads: { results.deliver(ready: $0, lost: $1) },
         proposals: { results.deliver(notDone: $0, unknown: $1) },
-        requiredLevel: { peers.configuration.levels.require($0) },
         messages: { peers.send($0) },
         tookMessages: { peers.took(bytes: $0) },
         members: {

@@ -57,7 +57,6 @@ final class MemberRoleService: MembersService {
     _ change: MembershipChange,
     at local: LocalMember
   ) async throws(RPCStatus) -> Etcdserverpb.MemberAddResponse {
-    try await local.require(.memberRoles, for: "a read replica")
     do throws(RequestError) {
       try await local.change(change)
     } catch {

@@ -30,25 +30,12 @@ final class RevisionHistoryService: HistoryService {
     guard loop.admit(call, { _ in true }) != nil, let slot = takeSlot(bytes: 0, call) else {
       return
     }
-    let loop = loop
-    let id = call.id
     let shared = loop.shared
     let time = Timestamp(milliseconds: request.view.time)
     let isSerializable = request.view.serializable
     if shared.status.isLearner, !isSerializable { return call.finish(call.learnerRefusal) }
-    let start: @Sendable (ServerCall) -> Void = { call in
-      Self.respond(to: call, on: loop, isLinearizable: !isSerializable, slot) {
-        () throws(RPCStatus) in try Self.find(time, in: shared)
-      }
-    }
-    if shared.status.featureLevel >= .changeStream { return start(call) }
-    Task {
-      do throws(RPCStatus) {
-        try await shared.local.require(.changeStream, for: "finding a revision by time")
-        loop.calls.withCall(id, start)
-      } catch {
-        loop.calls.finishCall(id, error)
-      }
+    Self.respond(to: call, on: loop, isLinearizable: !isSerializable, slot) {
+      () throws(RPCStatus) in try Self.find(time, in: shared)
     }
   }
 

@@ -4,12 +4,18 @@ import MartletRPC
 import MartletRPCServer
 
 /// The fields of a request that changes a role.
-struct RoleChange {
-  struct Permissions {
-    var kv: Patterns
+struct RoleChange: Decodable {
+  struct Permissions: Decodable {
+    private enum CodingKeys: String, CodingKey {
+      case given = "kv"
+    }
+
+    let given: Patterns?
+    /// A missing `kv` has no patterns, as in Go's decoder.
+    var kv: Patterns { given ?? Patterns() }
   }
 
-  struct Patterns {
+  struct Patterns: Decodable {
     var read: [String]?
     var write: [String]?
 
@@ -23,24 +29,6 @@ struct RoleChange {
   var permissions: Permissions?
   var grant: Permissions?
   var revoke: Permissions?
-}
-
-extension RoleChange {
-  init(_ object: JSONObject) throws(JSONObject.Mismatch) {
-    role = try object.text("role")
-    permissions = try Permissions(object.object("permissions"))
-    grant = try Permissions(object.object("grant"))
-    revoke = try Permissions(object.object("revoke"))
-  }
-}
-
-extension RoleChange.Permissions {
-  /// Takes a missing `kv` for one without patterns, as Go's decoder does.
-  fileprivate init?(_ object: JSONObject?) throws(JSONObject.Mismatch) {
-    guard let object else { return nil }
-    let patterns = try object.object("kv")
-    kv = .init(read: try patterns?.texts("read"), write: try patterns?.texts("write"))
-  }
 }
 
 extension AuthEndpoint {
@@ -101,7 +89,7 @@ extension AuthEndpoint {
       }
       return .empty(status: 200)
     }
-    guard let wanted = try? RoleChange(JSONObject(request.body)) else {
+    guard let wanted = try? JSONDocument.decode(RoleChange.self, from: request.body) else {
       throw APIError(400, "Invalid JSON in request body.")
     }
     guard wanted.role == name else {

@@ -4,20 +4,12 @@ import MartletRPC
 import MartletRPCServer
 
 /// The fields of a request that changes a user.
-struct UserChange {
+struct UserChange: Decodable {
   var user: String?
   var password: String?
   var roles: [String]?
   var grant: [String]?
   var revoke: [String]?
-
-  init(_ object: JSONObject) throws(JSONObject.Mismatch) {
-    user = try object.text("user")
-    password = try object.text("password")
-    roles = try object.texts("roles")
-    grant = try object.texts("grant")
-    revoke = try object.texts("revoke")
-  }
 }
 
 extension AuthEndpoint {
@@ -58,7 +50,7 @@ extension AuthEndpoint {
   }
 
   private func put(_ name: String, _ request: HTTPRequest) async throws(APIError) -> HTTPResponse {
-    guard let wanted = try? UserChange(JSONObject(request.body)) else {
+    guard let wanted = try? JSONDocument.decode(UserChange.self, from: request.body) else {
       throw APIError(400, "Invalid JSON in request body.")
     }
     guard wanted.user == name else {

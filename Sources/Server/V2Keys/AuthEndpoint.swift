@@ -49,7 +49,7 @@ struct AuthEndpoint: Sendable {
       }
       if role(named: V2Authorizer.guest) == nil {
         try await make(
-          RoleChange(role: V2Authorizer.guest, permissions: .init(kv: .everything))
+          RoleChange(role: V2Authorizer.guest, permissions: .init(given: .everything))
         )
       }
       try await change { client throws(RPCError) in

@@ -7,7 +7,3 @@ extension APIError: CustomStringConvertible {
 extension KeysError: CustomStringConvertible {
   var description: String { "\(code.message) (\(String(decoding: cause, as: UTF8.self)))" }
 }
-
-extension FormValues.Malformed: CustomStringConvertible {
-  var description: String { reason }
-}

@@ -29,12 +29,7 @@ struct KeysEndpoint: Sendable {
     }
     let node = NodePath(cleaning: path.dropFirst(Self.prefix.utf8.count))
     do throws(KeysError) {
-      let form: FormValues
-      do throws(FormValues.Malformed) {
-        form = try FormValues(body: request.formBody, query: request.query)
-      } catch {
-        throw KeysError(.invalidForm, error.reason)
-      }
+      let form = FormValues(body: request.formBody, query: request.query)
       let wanted = try KeysRequest(method, path: node, form: form)
       let endsInSlash = path.last == UInt8(ascii: "/")
       request.exchange?.request.describe(wanted)
@@ -77,8 +72,7 @@ struct KeysEndpoint: Sendable {
     _ send: @escaping (HTTPResponse?) -> Void
   ) {
     guard !host.isAuthEnabled, let method = KeysRequest.Method(rawValue: request.method),
-      let form = try? FormValues(body: request.formBody, query: ""),
-      let wanted = try? KeysRequest(method, path: path, form: form)
+      let wanted = try? KeysRequest(method, path: path, form: FormValues(body: request.formBody))
     else { return send(nil) }
     guard wanted.isPlainSet || method == .get else { return send(nil) }
     let begin = SystemTime.monotonicNanoseconds

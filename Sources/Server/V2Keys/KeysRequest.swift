@@ -1,5 +1,6 @@
 import MartletFlags
 import MartletRPC
+import MartletRPCServer
 
 /// A request below `/v2/keys`, understood.
 struct KeysRequest: Sendable {
@@ -40,6 +41,7 @@ struct KeysRequest: Sendable {
 
   /// Throws the error that etcd answers; of several, the same one.
   init(_ method: Method, path: NodePath, form: FormValues) throws(KeysError) {
+    if let fault = form.fault { throw KeysError(.invalidForm, fault) }
     // A POST creates a child of the node that it names.
     guard path.depth + (method == .post ? 1 : 0) < NodePath.depthMax else {
       throw KeysError(.invalidField, "the path has \(NodePath.depthMax) or more components")

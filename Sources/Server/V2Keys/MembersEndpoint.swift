@@ -65,18 +65,19 @@ struct MembersEndpoint: Sendable {
 
   private func missing(_ id: String) -> APIError { APIError(404, "No such member: \(id)") }
 
+  private struct Change: Decodable {
+    let peerURLs: [String]?
+  }
+
   private func urls(in request: HTTPRequest) throws(APIError) -> [String] {
     let type = (request.header("content-type") ?? "").prefix { $0 != ";" }
     guard type.lowercased() == "application/json" else {
       throw APIError(415, "Bad Content-Type \(type), accept application/json")
     }
-    let peerURLs: [String]?
-    do throws(JSONObject.Mismatch) {
-      peerURLs = try JSONObject(request.body).texts("peerURLs")
-    } catch {
+    guard let change = try? JSONDocument.decode(Change.self, from: request.body) else {
       throw APIError(400, "the body must be a JSON object with an array peerURLs")
     }
-    guard let urls = peerURLs, !urls.isEmpty else {
+    guard let urls = change.peerURLs, !urls.isEmpty else {
       throw APIError(400, "no valid URLs given")
     }
     request.noteSubject("peer_urls", urls)

@@ -57,8 +57,6 @@ package struct StoreImport: Sendable {
   private static let overheadBytes = 1024
   /// Leases get this much extra time, so that none expires during the import. `NodeExpiry` revokes them on time.
   private static let leaseMarginSeconds: Int64 = 60
-  /// How long to wait for all members to support the operation that raises the revision.
-  private static let supportTimeout = Duration.seconds(5)
 
   init(_ calls: StoreCalls) {
     self.calls = calls
@@ -107,14 +105,14 @@ package struct StoreImport: Sendable {
     }
   }
 
-  /// Imports `nodes`, in which directories precede their contents. `index` is the index of etcd's v2 store. Returns
-  /// whether the nodes kept their indexes, which requires a revision that is at least as high.
+  /// Imports `nodes`, in which directories precede their contents. `index` is the index of etcd's v2 store. The
+  /// revision rises to that index, so the nodes keep theirs.
   package func run(
     _ nodes: [SourceNode],
     index: Int64,
     from status: Status,
     requestBytesMax: Int
-  ) async throws(Failure) -> Bool {
+  ) async throws(Failure) {
     if let large = nodes.first(where: { size(of: $0) + Self.overheadBytes > requestBytesMax }) {
       throw Failure(
         description:
@@ -122,14 +120,8 @@ package struct StoreImport: Sendable {
           + "restart with --max-request-bytes=\(size(of: large) + Self.overheadBytes) or more"
       )
     }
-    let deadline = ContinuousClock.now + Self.supportTimeout
-    while !nodes.isEmpty, !calls.host.canCompactHistory, .now < deadline, !Task.isCancelled {
-      try? await Task.sleep(for: .milliseconds(50))
-    }
-    let canCompact = calls.host.canCompactHistory
-    let keepsIndexes = canCompact || index <= status.revision
     let claim = try await claim(status)
-    let live = Self.unexpired(nodes, keepsIndexes: keepsIndexes)
+    let live = Self.unexpired(nodes)
     var leases: [NodePath: Int64] = [:]
     var last = claim
     do throws(Failure) {
@@ -147,12 +139,11 @@ package struct StoreImport: Sendable {
     // A watcher that has seen all of etcd's events continues at `index + 1`. Others get error 401, and so do all when
     // nodes have expired without an event.
     let next = index + (live.count < nodes.count ? 2 : 1)
-    if canCompact, !nodes.isEmpty, await !calls.host.compactHistory(at: max(next, last)) {
+    if !nodes.isEmpty, await !calls.host.compactHistory(at: max(next, last)) {
       throw Failure(description: "the revision could not be raised in time")
     }
     let marker = calls.layout.importMarker
     _ = try await transact([.put(marker, Self.finished)], if: [.isUnchanged(marker, since: claim)])
-    return keepsIndexes
   }
 
   /// Takes the marker and removes the nodes of an interrupted attempt. Returns the marker's revision.
@@ -166,7 +157,7 @@ package struct StoreImport: Sendable {
   }
 
   /// Omits expired nodes and their contents, and decides which of the others get a lease of their own.
-  private static func unexpired(_ nodes: [SourceNode], keepsIndexes: Bool) -> [SourceNode] {
+  private static func unexpired(_ nodes: [SourceNode]) -> [SourceNode] {
     let now = SystemTime.wallNanoseconds
     var leaseEnds: [NodePath: Int64] = [.root: 0]
     return nodes.compactMap { node in
@@ -177,10 +168,6 @@ package struct StoreImport: Sendable {
       var node = node
       node.record.ownsLease = expiration != 0 && (above == 0 || expiration < above)
       node.record.leaseEnd = node.record.ownsLease ? expiration : above
-      if !keepsIndexes {
-        node.record.createdIndex = 0
-        node.record.modifiedIndex = 0
-      }
       if node.isDirectory { leaseEnds[node.path] = node.record.leaseEnd }
       return node
     }

@@ -67,9 +67,8 @@ package final class V2API: Sendable {
 
   /// Whether a request waits for changes of nodes.
   package static func isWatch(_ request: HTTPRequest) -> Bool {
-    guard request.method == "GET", request.path.hasPrefix(KeysEndpoint.prefix),
-      let form = try? FormValues(body: nil, query: request.query)
-    else { return false }
+    guard request.method == "GET", request.path.hasPrefix(KeysEndpoint.prefix) else { return false }
+    let form = FormValues(query: request.query)
     return (try? KeysRequest(.get, path: .root, form: form))?.isWatch == true
   }
 
@@ -95,14 +94,12 @@ package final class V2API: Sendable {
   }
 
   package func respond(to request: HTTPRequest) async -> HTTPResponse {
-    let path: [UInt8]
-    do throws(FormValues.Malformed) {
-      path = try FormValues.unescape(Array(request.path.utf8), plusIsSpace: false)
-    } catch {
+    guard PercentCoding.invalidEscape(in: request.path.utf8) == nil else {
       return HTTPResponse(status: 400, text: "400 Bad Request")
     }
+    let path: [UInt8] = PercentCoding.decode(request.path.utf8)
     if let clean = Self.cleaned(path) {
-      return HTTPPath.redirect(request, to: clean, plainMarks: "$-_.+!*'(),/:@&=~")
+      return HTTPPath.redirect(request, to: clean, plainMarks: "$+!*'(),/:@&=")
     }
     var request = request
     if request.exchange == nil { request.exchange = keys.calls.client.makeExchange() }

@@ -37,8 +37,6 @@ package protocol V2Host: Sendable {
   var hasExcessHistory: Bool { get }
   /// Compacts the oldest history of v2 keys if it exceeds its limit. The history of other keys is not affected.
   func limitHistory() async
-  /// Whether all members support `compactHistory`.
-  var canCompactHistory: Bool { get }
   /// Compacts the history of v2 keys at a revision, to which the store advances if it is a future one. Returns whether
   /// the compaction was applied in time.
   func compactHistory(at revision: Int64) async -> Bool

@@ -1,3 +1,4 @@
+import MartletJSON
 import MartletProto
 import Testing
 
@@ -74,10 +75,14 @@ import Testing
 }
 
 @Suite struct RegistrationTests {
+  private func read(_ text: String) -> Registration? {
+    try? JSONDocument.decode(Registration.self, from: text.utf8)
+  }
+
   @Test("what is written is read again", arguments: ["host", #"a "quoted\" name"#, "naïve\n"])
   func roundTrip(name: String) {
     let registration = Registration(address: "127.0.0.1:23790", name: name)
-    #expect(Registration(reading: Array(registration.text.utf8)) == registration)
+    #expect(read(registration.text) == registration)
   }
 
   @Test("etcd's text, of 3.4 and of newer ones")
@@ -86,7 +91,7 @@ import Testing
     #expect(Registration(address: "127.0.0.1:12390", name: "vm").text == old)
     let new = #"{"Op":0, "Addr" : "a:1", "Metadata": {"name": "vm2"}}"#
     #expect(
-      Registration(reading: Array(new.utf8)) == Registration(address: "a:1", name: "vm2")
+      read(new) == Registration(address: "a:1", name: "vm2")
     )
   }
 
@@ -96,6 +101,6 @@ import Testing
     arguments: ["", "{}", "null", #"{"Addr":3}"#, #"{"Addr":"#, #"{"Addr":"a"#, #"{"Addr":"\u12"#]
   )
   func refuses(text: String) {
-    #expect(Registration(reading: Array(text.utf8)) == nil)
+    #expect(read(text) == nil)
   }
 }

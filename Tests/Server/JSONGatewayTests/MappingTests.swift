@@ -73,14 +73,16 @@ struct MappingTests {
     #expect(try parse(#"{"l\u0069mit":2}"#, as: Range.self).limit == 2)
   }
 
-  @Test func unknownValuesOfEnumsArePassedOver() throws {
-    #expect(try parse(#"{"sort_order":"FOO","limit":2}"#, as: Range.self).limit == 2)
+  @Test func unknownNamesOfEnumValuesAreErrors() throws {
     #expect(try parse(#"{"sort_order":1.0}"#, as: Range.self).sortOrder == .ascend)
-    let filters = try parse(
-      #"{"filters":["FOO","NODELETE"]}"#,
-      as: Etcdserverpb.WatchCreateRequest.self
-    )
-    #expect(filters.filters == [.nodelete])
+    for text in [#"{"result":"not_equal"}"#, #"{"target":"mod"}"#, #"{"target":""}"#] {
+      #expect(throws: Transcoder.InputError.self, "\(text)") {
+        try parse(text, as: Etcdserverpb.Compare.self)
+      }
+    }
+    #expect(throws: Transcoder.InputError.self) {
+      try parse(#"{"filters":["FOO","NODELETE"]}"#, as: Etcdserverpb.WatchCreateRequest.self)
+    }
   }
 
   @Test func explicitDefaultsInAOneofStay() throws {

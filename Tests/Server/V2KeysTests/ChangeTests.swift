@@ -1,4 +1,5 @@
 import MartletProto
+import MartletRPCServer
 import Testing
 
 @testable import MartletV2Keys

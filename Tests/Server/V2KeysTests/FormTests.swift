@@ -1,3 +1,4 @@
+import MartletRPCServer
 import Testing
 
 @testable import MartletV2Keys
@@ -8,21 +9,31 @@ import Testing
     _ body: String = "",
     query: String = ""
   ) throws -> KeysRequest {
-    let form = try FormValues(body: Array(body.utf8), query: query)
+    let form = FormValues(body: Array(body.utf8), query: query)
     return try KeysRequest(method, path: .root, form: form)
   }
 
-  @Test func theBodyComesFirst() throws {
-    let form = try FormValues(body: Array("value=a%20b+c&x".utf8), query: "value=2&y=%ff")
+  @Test func theBodyComesFirst() {
+    let form = FormValues(body: Array("value=a%20b+c&x".utf8), query: "value=2&y=%ff")
     #expect(form["value"] == Array("a b c".utf8))
     #expect(form["x"] == [])
     #expect(form["y"] == [0xFF])
     #expect(form["z"] == nil)
   }
 
-  @Test(arguments: ["a=%", "a=%4", "a=%zz", "a=1;b=2"])
-  func malformedFormsAreRefused(text: String) {
-    #expect(throws: FormValues.Malformed.self) { try FormValues(body: nil, query: text) }
+  @Test(arguments: [
+    ("a=%", #"invalid URL escape "%""#), ("a%4=1", #"invalid URL escape "%4""#),
+    ("a=%41%zzz&b=%", #"invalid URL escape "%zz""#),
+    ("a=1;b=2", "invalid semicolon separator in query"),
+  ])
+  func malformedFormsAreRefused(text: String, reason: String) {
+    let error = #expect(throws: KeysError.self) { try request(query: text) }
+    #expect(error?.code == .invalidForm)
+    #expect(error?.cause == Array(reason.utf8))
+  }
+
+  @Test func onlyTheMalformedParameterIsSkipped() {
+    #expect(FormValues(query: "a=1&a=%&a=2;3&&%61=4").texts("a") == ["1", "4"])
   }
 
   @Test func fieldsAreUnderstood() throws {

@@ -1,3 +1,4 @@
+import MartletRPCServer
 import Testing
 
 @testable import MartletV2Keys
@@ -35,7 +36,7 @@ import Testing
     let deeper = deepest.child(key("a"))
     #expect(layout.node(at: layout.file(deepest))?.path == deepest)
     #expect(layout.node(at: layout.file(deeper)) == nil, "as other clients may put it there")
-    let form = try FormValues(body: nil, query: "")
+    let form = FormValues(body: nil, query: "")
     for method: KeysRequest.Method in [.get, .put, .delete] {
       #expect(try KeysRequest(method, path: deepest, form: form).path == deepest)
       #expect(throws: KeysError.self) { try KeysRequest(method, path: deeper, form: form) }

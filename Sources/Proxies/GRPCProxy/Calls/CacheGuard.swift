@@ -6,7 +6,7 @@ import NIOCore
 /// Decides for how long cached responses may be served without the server's check of permissions:
 /// until the server reports a change of users or roles, or the stream of these reports ends, and at
 /// most for `period`. The period bounds the changes that no server reports: the expiry of tokens,
-/// and all changes at etcd and at releases up to 0.3.0. Confined to the event loop.
+/// and all changes at etcd. Confined to the event loop.
 final class CacheGuard: UpstreamSink {
   private static let path = "/martletpb.Permissions/Changes"
   private static let period = TimeAmount.seconds(60)

@@ -1,3 +1,4 @@
+import MartletJSON
 import MartletProto
 import MartletRPC
 import MartletRPCServer
@@ -30,7 +31,8 @@ extension ProxyLoop {
     let prefixBytes = configuration.registrationPrefix.count
     var proxies = registrations.kvs.map { pair in
       let address = String(decoding: pair.key.dropFirst(prefixBytes), as: UTF8.self)
-      return Registration(reading: pair.value) ?? Registration(address: address, name: "")
+      return (try? JSONDocument.decode(Registration.self, from: pair.value))
+        ?? Registration(address: address, name: "")
     }
     if proxies.isEmpty {
       proxies = [Registration(address: configuration.advertisedURL, name: configuration.hostName)]

@@ -15,16 +15,24 @@ struct Registration: Hashable {
   }
 }
 
-extension Registration {
-  /// Reads a value that a proxy of Martlet or etcd wrote. The metadata may be a JSON text, as above, or
-  /// an object. Returns nil when there is no address.
-  init?(reading bytes: [UInt8]) {
-    guard let json = try? JSONObject(bytes), let address = try? json.text("Addr") else {
-      return nil
-    }
-    self.address = address
-    let embedded = (try? json.text("Metadata")).flatMap { try? JSONObject(Array($0.utf8)) }
-    let metadata = embedded ?? (try? json.object("Metadata"))
-    name = (try? metadata?.text("name")) ?? ""
+extension Registration: Decodable {
+  private enum CodingKeys: String, CodingKey {
+    case address = "Addr"
+    case metadata = "Metadata"
+  }
+
+  private struct Metadata: Decodable {
+    let name: String
+  }
+
+  /// Reads a value that a proxy of Martlet or etcd wrote. The metadata may be a JSON text, as above, or an object.
+  init(from decoder: any Decoder) throws {
+    let fields = try decoder.container(keyedBy: CodingKeys.self)
+    address = try fields.decode(String.self, forKey: .address)
+    let embedded: Metadata? = try? JSONDocument.decode(
+      Metadata.self,
+      from: fields.decode(String.self, forKey: .metadata).utf8
+    )
+    name = (embedded ?? (try? fields.decode(Metadata.self, forKey: .metadata)))?.name ?? ""
   }
 }

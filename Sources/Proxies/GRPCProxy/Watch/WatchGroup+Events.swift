@@ -128,7 +128,7 @@ extension WatchGroup {
     }
     let positions = Self.positions(of: events, from: watch.next)
     guard let first = positions.first, var next = positions.last else { return }
-    // Some clients resume after the header's revision. That of etcd, or of an earlier release, may lie beyond later events.
+    // Some clients resume after the header's revision. That of etcd may lie beyond later events.
     var eventsHeader = response.header
     eventsHeader?.revision = next.revision
     // After any fragment but the last, more events of its last revision may follow.

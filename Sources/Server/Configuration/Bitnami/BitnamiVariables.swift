@@ -74,7 +74,7 @@ struct BitnamiVariables {
   private func content(ofFileIn variable: String) throws(ConfigurationError) -> String? {
     guard let path = text(variable) else { return nil }
     do {
-      return String(decoding: try EditedFile.value(path), as: UTF8.self)
+      return try EditedFile.text(of: try EditedFile.value(path))
     } catch {
       throw .invalid("\(variable): cannot read \(path): \(error).")
     }

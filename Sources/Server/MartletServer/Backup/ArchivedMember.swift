@@ -94,7 +94,6 @@ struct ArchivedMember: ArchiveHost {
     ArchiveHostStatus(
       replica: member.status.current,
       leaderSince: member.status.leaderSince,
-      featureLevel: member.status.featureLevel,
       settingsVersion: member.status.settings.version,
       backupRecord: member.status.backupRecord,
       hasPeers: !member.others.isEmpty,

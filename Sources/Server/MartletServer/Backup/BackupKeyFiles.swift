@@ -8,17 +8,25 @@ struct BackupKeyFiles: BackupKeys {
   private let keyrings: [Keyring]
   /// Whether the first one also has the key of the data directory.
   private let isMemberKey: Bool
+  /// The member's keys before rotations that this process has not seen.
+  private let formerKeys: [SecretKey]
 
   /// Reads the files.
-  init(_ keyrings: [Keyring], memberKeyring: Keyring?) throws(DataDirectoryError) {
+  init(
+    _ keyrings: [Keyring],
+    memberKeyring: Keyring?,
+    dataDirectory: String
+  ) throws(DataDirectoryError) {
     for keyring in keyrings { _ = try keyring.keyFile() }
     self.keyrings = keyrings
     isMemberKey = memberKeyring != nil && keyrings.first === memberKeyring
+    let memberKey: SecretKey? = memberKeyring?.knownKeys.first
+    formerKeys = memberKey.map { DataDirectory.formerKeys(path: dataDirectory, before: $0) } ?? []
   }
 
   var current: [SecretKey] { keyrings.compactMap(\.knownKeys.first) }
 
-  var known: [SecretKey] { keyrings.flatMap(\.knownKeys) }
+  var known: [SecretKey] { keyrings.flatMap(\.knownKeys) + formerKeys }
 
   func reload(isRotated: (SecretKey) -> Bool) -> String? {
     var problem: String?

@@ -23,7 +23,11 @@ extension BackupTarget {
       throw .invalid("--backup-url: \(error).")
     }
     do {
-      keys = try BackupKeyFiles(configuration.backupKeyrings, memberKeyring: configuration.keyring)
+      keys = try BackupKeyFiles(
+        configuration.backupKeyrings,
+        memberKeyring: configuration.keyring,
+        dataDirectory: configuration.dataDirectoryPath
+      )
     } catch {
       throw .invalid("cannot read the backup's key: \(error).")
     }

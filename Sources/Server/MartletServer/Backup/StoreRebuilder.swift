@@ -94,7 +94,7 @@ final class StoreRebuilder: Sendable {
   /// The key exists only in memory, so a file that is left behind reveals nothing.
   private static func makeFile(in directory: String) throws(StorageError) -> LMDBStorage {
     var options = LMDBStorage.Options()
-    options.encoding = StoreEncoding(isChecked: true, key: .random())
+    options.encoding = StoreEncoding(key: .random())
     options.syncsCommits = false
     options.cacheBytes = cacheBytes
     return try LMDBStorage(path: "\(directory)/store.mdb", options: options)

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletJSONGateway
 import MartletMember
 import MartletMembership
@@ -48,7 +49,7 @@ final class ClientPort: HTTPHandler {
   }
 
   func answersWhileReading(method: String, path: String) -> Bool {
-    let path = Self.present(PercentCoding.decode(path))
+    let path = Self.present(PercentCoding.decode(text: path))
     guard path.hasPrefix(JSONGatewayHandler.pathPrefix) else { return false }
     return gateway.withLock { $0 }?.answersWhileReading(method: method, path: path) ?? false
   }

@@ -21,7 +21,7 @@ struct OperatorEndpoints: HTTPHandler {
 
   func respond(to request: HTTPRequest) async -> HTTPResponse {
     if let logLevel, request.path == "/config/local/log" { return logLevel.respond(to: request) }
-    let query = HTTPQuery(request.query)
+    let query = FormValues(query: request.query)
     let parts = request.path.split(separator: "/", omittingEmptySubsequences: true).map(String.init)
     let probes = Probes(
       member: member,

@@ -31,7 +31,7 @@ struct Probes {
 
   /// /health: succeeds when no alarm is raised, apart from those in `exclude`, and a read succeeds.
   /// The read is linearizable unless `serializable=true`.
-  func health(_ query: HTTPQuery) async -> HTTPResponse {
+  func health(_ query: FormValues) async -> HTTPResponse {
     if let reason = await healthFailure(query) {
       metrics.healthFailures.increment()
       return json(503, #"{"health":"false","reason":"\#(reason)"}"# + "\n")
@@ -40,11 +40,11 @@ struct Probes {
     return json(200, #"{"health":"true","reason":""}"#)
   }
 
-  private func healthFailure(_ query: HTTPQuery) async -> String? {
+  private func healthFailure(_ query: FormValues) async -> String? {
     if member.status.integrity.isUntrusted { return "REPAIRING" }
     if member.status.integrity.divergence != nil { return "ALARM CORRUPT" }
-    if let alarm = alarm(excluding: Set(query.all("exclude"))) { return "ALARM \(alarm)" }
-    let isSerializable = query["serializable"] == "true"
+    if let alarm = alarm(excluding: Set(query.texts("exclude"))) { return "ALARM \(alarm)" }
+    let isSerializable = query.texts("serializable").first == "true"
     if !isSerializable, let standby, !standby.isServable || standby.failure != nil {
       return "STANDBY NOT FOLLOWING"
     }
@@ -65,13 +65,13 @@ struct Probes {
 
   /// /livez and /readyz: runs all checks but those in `exclude`, or only the one that a sub-path
   /// names.
-  func answer(_ kind: Kind, only name: String?, _ query: HTTPQuery) async -> HTTPResponse {
+  func answer(_ kind: Kind, only name: String?, _ query: FormValues) async -> HTTPResponse {
     var checks = kind.checks.map { $0 == .linearizableRead && standby != nil ? .following : $0 }
     if let name {
       checks.removeAll { $0.rawValue != name }
       if checks.isEmpty { return .notFound }
     } else {
-      let excluded = Set(query.all("exclude"))
+      let excluded = Set(query.texts("exclude"))
       checks.removeAll { excluded.contains($0.rawValue) }
     }
     var lines = ""
@@ -87,7 +87,7 @@ struct Probes {
       }
     }
     guard isPassed else { return HTTPResponse(status: 503, text: lines + "\n") }
-    return HTTPResponse(status: 200, text: (query.has("verbose") ? lines : "") + "ok\n")
+    return HTTPResponse(status: 200, text: (query["verbose"] != nil ? lines : "") + "ok\n")
   }
 
   /// A member under repair is alive, because a restart would only delay the repair, but it is not ready.

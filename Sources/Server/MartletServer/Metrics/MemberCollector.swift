@@ -164,9 +164,9 @@ struct MemberCollector: Sendable {
         .help("Memory of keys and leases at which writes are rejected, in bytes; 0 if unlimited."),
       .gauge("martlet_store_hidden_revisions", member.base.hiddenCount)
         .help("Number of compacted revisions that wait to be erased from the store's file."),
-      .gauge("martlet_store_format", member.base.format.version)
-        .help("Store format, 1 to 4: 2 adds checksums, 3 an index, 4 detects outdated records."),
-      .gauge("martlet_store_encrypted", member.base.format.isEncrypted ? 1 : 0)
+      .gauge("martlet_store_format", LMDBStorage.formatVersion)
+        .help("Format of the store's file, which is always 4."),
+      .gauge("martlet_store_encrypted", member.base.isEncrypted ? 1 : 0)
         .help("Whether the store's file is encrypted."),
       .gauge("martlet_store_compression_ratio", member.base.compressionRatio)
         .help("Space used by keys and values, divided by what they would use without compression."),

@@ -52,7 +52,7 @@ struct FlagPublisher: Sendable {
   private var voters: [MemberID] { member.status.memberList.voters.map(\.id) }
 
   private var mayPublish: Bool {
-    member.status.role.mayPropose && member.status.featureLevel >= .provenance
+    member.status.role.mayPropose && member.status.featureLevel >= .minimum
   }
 
   private var isConcerned: Bool {

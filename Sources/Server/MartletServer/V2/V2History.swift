@@ -31,9 +31,6 @@ final class V2History: Sendable {
     member.store.trackCompactedChanges(key: key, end: end)
   }
 
-  /// Whether all members support range compactions.
-  var canCompact: Bool { member.status.featureLevel >= .rangeCompactions }
-
   var isExcessive: Bool { excess != nil }
 
   /// The last compaction of the v2 keys, if the store accounts for their history.
@@ -47,7 +44,7 @@ final class V2History: Sendable {
     let store = member.store
     let history = isAccounted ? store.rangeCompactions.historySpace : store.statistics.historySpace
     let bounds = Self.limitBounds
-    guard history > bounds.lowerBound, canCompact else { return nil }
+    guard history > bounds.lowerBound else { return nil }
     let quota = member.quota
     let available = quota.bytesMax.map { $0 - max(0, quota.bytesUsed - history) } ?? .max
     let limit = min(max(available / 4, bounds.lowerBound), bounds.upperBound)
@@ -57,7 +54,9 @@ final class V2History: Sendable {
   /// See `V2Host.resumptionIndex`.
   func resumptionIndex(from first: Int64) -> Int64? {
     let compacted = member.store.compactedRevision
-    guard first < compacted.rawValue, first >= lastCompaction?.revision ?? 0 else { return nil }
+    // Another range is compacted only after a restore, which may have reverted any key.
+    let oldest: Int64 = member.store.rangeCompactions.all.map(\.revision).max() ?? 0
+    guard first < compacted.rawValue, first >= oldest else { return nil }
     let known = lastChange.withLock { $0?.compacted == compacted ? $0?.change : nil }
     guard let change = known ?? member.store.lastTrackedChange(before: compacted) else {
       return nil

@@ -71,7 +71,6 @@ struct V2MemberHost: V2Host {
 
   var hasExcessHistory: Bool { history.isExcessive }
   func limitHistory() async { await history.limit() }
-  var canCompactHistory: Bool { history.canCompact }
   func compactHistory(at revision: Int64) async -> Bool { await history.compact(at: revision) }
   func resumptionIndex(from first: Int64) -> Int64? { history.resumptionIndex(from: first) }
 

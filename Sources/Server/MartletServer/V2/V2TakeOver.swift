@@ -130,7 +130,7 @@ final class V2TakeOver: Sendable {
         modifiedIndex: $0.modifiedIndex
       )
     }
-    let keptIndexes = try await storeImport.run(
+    try await storeImport.run(
       nodes,
       index: copy.index,
       from: status,
@@ -139,10 +139,6 @@ final class V2TakeOver: Sendable {
     member.logger.notice(
       "imported etcd's v2 store",
       metadata: ["nodes": "\(nodes.count)", "index": "\(copy.index)"]
-    )
-    guard !keptIndexes, !nodes.isEmpty else { return }
-    member.logger.warning(
-      "v2 keys have new, lower indexes, because the cluster is at feature level 1; restart v2 clients that watch keys"
     )
   }
 

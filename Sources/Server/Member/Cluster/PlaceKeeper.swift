@@ -99,14 +99,6 @@ package final class PlaceKeeper: Sendable {
     }
     let id = MemberID(claim.memberID)
     let isConnected: Bool = id == member.memberID || member.peers.connectedSince(id) != nil
-    // The level rises after every member has recorded its place. Until then, an upgrade may also change a member's address, as
-    // in a new container, and this member responds like an earlier release.
-    if request.lineage == Martletpb.IncarnationTable.unknownLineage,
-      member.status.featureLevel < .provenance,
-      !isConnected, incarnations.table.incarnation(of: claim.memberID) == nil
-    {
-      return nil
-    }
     let lineage: UInt64 = max(request.lineage, Martletpb.IncarnationTable.originalLineage)
     let isSaved: Bool = state.withLock { $0.record?.incarnations.peers.contains(claim) == true }
     if lineage == incarnations.table.presumedLineage, member.members[id] != nil,

@@ -32,7 +32,7 @@ package struct OpenedMember {
   /// The member table that a standby uses instead of the replicated one, which is the primary's. Nil for other members.
   let standbyMembers: MemberTable?
 
-  /// When this throws, the caller has to close `directory`.
+  /// The directory must have the current format. When this throws, the caller has to close `directory`.
   package init(
     _ configuration: ResolvedConfiguration,
     directory: DataDirectory,
@@ -49,17 +49,12 @@ package struct OpenedMember {
       directory.identity?.isStandby == true
       ? try MemberTable(alone: who.memberID, who.clusterID, configuration) : nil
     let dataKey = try directory.prepareDataKey(with: configuration.keyring)
-    let level: FeatureLevel = try Self.settleFormat(of: directory, plan, source, logger)
     if directory.identity == nil {
       try StateFile.bootstrapping.set(
         source.initialClusterState == .existing || source.usesDiscovery,
         in: path
       )
-      try directory.writeIdentity(
-        memberID: who.memberID,
-        clusterID: who.clusterID,
-        format: Int(level.number)
-      )
+      try directory.writeIdentity(memberID: who.memberID, clusterID: who.clusterID)
     }
     identity = MemberIdentity(
       clusterID: who.clusterID,
@@ -73,7 +68,6 @@ package struct OpenedMember {
     }
     var options = LMDBStorage.Options()
     let isNew: Bool = !Files.exists(directory.databaseFile)
-    options.encoding = StoreEncoding(at: isNew ? level : .initial)
     options.encoding.key = dataKey
     options.encoding.compresses = source.compressesStore
     options.prefersSpeed = true
@@ -103,25 +97,37 @@ package struct OpenedMember {
     let opening = Mailbox<Void>()
     defer { opening.close() }
     Self.warnOfLowMemory(until: opening, logger)
-    var member = try RecoveredMember(
-      Self.openLog(in: directory, beside: base, plan, source, replica, logger),
-      over: base,
-      of: who.memberID,
-      origin: plan.firstMetadata,
-      repair: plan.repair?.state
-    )
+    func open() throws -> RecoveredMember<PosixFileSystem> {
+      try RecoveredMember(
+        Self.openLog(in: directory, beside: base, plan, source, replica, logger),
+        over: base,
+        of: who.memberID,
+        origin: plan.firstMetadata,
+        repair: plan.repair?.state
+      )
+    }
+    var member: RecoveredMember<PosixFileSystem> = try open()
     if !directory.isStaged {
-      // Not in a format that an earlier release may have to open.
-      let format: Int = directory.identity?.format ?? Int(source.offeredLevel.number)
-      Self.changeLink({ try link.create(inFormat: format) }, logger)
+      Self.changeLink(link.create, logger)
       // A marker that stays only costs the next start some time.
       for marker in [StateFile.verifyAtStart, .bootstrapping] { try? marker.set(false, in: path) }
     }
     isNewFounder =
       member.restored.hardState.term == .zero && member.metadata.applied.index == .zero
       && !member.restored.awaitsSnapshot
-    member.restored.divergence = plan.divergence
     if plan.force == .applies { try Self.forceNewCluster(&member, in: directory, logger) }
+    if StateFile.raiseRevision.exists(in: path) {
+      if member.isAlone {
+        try (consume member).raiseRevision(at: .now)
+        member = try open()
+        logger.notice(
+          "raised the revision after a recovery, so that clients read their keys again",
+          metadata: ["revision": "\(member.store.currentRevision)"]
+        )
+      }
+      try StateFile.raiseRevision.set(false, in: path)
+    }
+    member.restored.divergence = plan.divergence
     // After a crash before this point the member is still alone, so forcing again is harmless.
     if plan.force != .spent { try StateFile.forcedNewCluster.set(plan.force != .none, in: path) }
     replaysSettings = member.replaysSettings
@@ -129,12 +135,6 @@ package struct OpenedMember {
     storage = member.storage
     log = member.log
     machine = try member.makeMachine(replica, seed: UInt64.random(in: 0 ... .max))
-    if max(machine.tables.featureLevel, level) > source.offeredLevel {
-      logger.warning(
-        "--max-feature-level has no effect, because the data is already at a higher level",
-        metadata: ["feature-level": "\(max(machine.tables.featureLevel, level))"]
-      )
-    }
     logger.info(
       "opened the data directory",
       metadata: [
@@ -192,8 +192,12 @@ package struct OpenedMember {
     in directory: DataDirectory,
     _ logger: Logger
   ) throws {
+    let files = RepairFiles(dataDirectory: directory.path)
+    if member.mayLackWrites || (files.restrictsMember && !member.isAlone) {
+      try StateFile.raiseRevision.set(true, in: directory.path)
+    }
     let count: Int = try member.forceNewCluster()
-    try RepairFiles(dataDirectory: directory.path).liftRestrictions()
+    try files.liftRestrictions()
     guard count > 0 else { return }
     logger.warning(
       "--force-new-cluster: removed all other members; this member continues as a single-member cluster",

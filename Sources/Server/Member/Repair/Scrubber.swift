@@ -55,7 +55,12 @@ package final class Scrubber: Sendable {
   package func scrubNow(isCancelled: () -> Bool, _ respond: (Outcome) -> Void) {
     requestCount.add(1, ordering: .acquiringAndReleasing)
     defer { requestCount.subtract(1, ordering: .releasing) }
-    respond(scrub { _ in !isCancelled() && !member.isStopping })
+    let outcome: Outcome = scrub { _ in !isCancelled() && !member.isStopping }
+    // Another reader may have found the damage first, and thereby stopped the member.
+    guard case .cancelled = outcome, let damage = member.status.integrity.damage else {
+      return respond(outcome)
+    }
+    respond(.damaged(damage))
   }
 
   /// The background job.

@@ -288,12 +288,6 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
     guard let file, file.bytesOnDisk / 2 - Self.fileSlackBytes <= bytesMax else {
       throw SnapshotImportError.tooLarge
     }
-    // A new member learns the level only from the snapshot. Converting now, while the file is small, saves doing it later.
-    file.requireFormat(of: builder.featureLevel ?? .initial)
-    if file.needsConversion { try file.defragment() }
-    while builder.featureLevel == .safeguards, file.needsIndex {
-      try file.extendIndex()
-    }
     activity.update(done: file.plainBytes, of: bytesMax)
   }
 

@@ -39,11 +39,10 @@ package final class StoreSnapshotReader: @unchecked Sendable {
   /// Makes a snapshot of what `storage` has committed to its file.
   package init(of storage: LMDBStorage) throws(Failure) {
     let export: LMDBExport
-    let (bytes, level): ([UInt8]?, [UInt8]?)
+    let bytes: [UInt8]?
     do throws(StorageError) {
       export = try LMDBExport(of: storage, for: .member, as: .memberSnapshot)
       bytes = try export.metadata(StoredMetadata.appliedKey)
-      level = try export.metadata(FeatureLevel.Requirement.metadataKey)
     } catch {
       throw .storage(error)
     }
@@ -51,11 +50,7 @@ package final class StoreSnapshotReader: @unchecked Sendable {
       export.end()
       throw .noMark
     }
-    if let level, let stored = try? FeatureLevel.Requirement(decoding: level),
-      stored.level >= .safeguards
-    {
-      export.keepCompression()
-    }
+    export.keepCompression()
     self.export = export
     self.mark = mark
     storeBytes = storage.bytesInUse

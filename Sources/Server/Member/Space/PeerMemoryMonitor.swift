@@ -15,7 +15,7 @@ import MartletThreads
 package struct PeerMemoryMonitor: Sendable {
   private struct Limit: Equatable {
     /// Nil if the member reports no limit.
-    let memory: PeerMemory?
+    let memory: MemoryAllowance?
   }
 
   private let member: LocalMember
@@ -60,10 +60,9 @@ package struct PeerMemoryMonitor: Sendable {
         try await peer.report(Martletpb.MemberReportRequest(), options: options)
       }
       let budget = MemoryBudget(limitBytes: Int(report.memory?.limitBytes ?? 0))
-      let rejectsGrowth: Bool = report.space != nil
-      return Limit(memory: MemoryAllowance(budget).map { .init($0, rejectsGrowth: rejectsGrowth) })
+      return Limit(memory: MemoryAllowance(budget))
     } catch {
-      return error.status.code == .unimplemented ? Limit(memory: nil) : nil
+      return nil
     }
   }
 }

@@ -1,19 +1,17 @@
 import Logging
 import MartletFiles
 import MartletMemberFiles
-import MartletReplica
 package import MartletStorage
 import MartletTelemetry
 import MartletThreads
 
-/// Rewrites the store's file in the newest format that the cluster's feature level allows, to encrypt it, to change its page size, or to
-/// replace a damaged index. Adds an index to a large store in place, unless a commit has done that.
+/// Rewrites the store's file while the member runs, to encrypt it or to replace a damaged index. Adds an index to a large store in
+/// place if the commit that was to add it has failed.
 package struct StoreConverter: Sendable {
   private let base: LMDBStorage
   private let member: LocalMember
   private let storage: TieredStorage
 
-  private static let checkNanoseconds: UInt64 = 200_000_000
   private static let idleNanoseconds: UInt64 = 10_000_000_000
   /// The pause after a failure grows from the first to the second.
   private static let pauseNanoseconds: ClosedRange<UInt64> = 2_000_000_000...600_000_000_000
@@ -29,23 +27,12 @@ package struct StoreConverter: Sendable {
   /// Runs until the task is cancelled, which also cancels a conversion in progress.
   package func run() async {
     let wakeUps = Mailbox<Void>()
-    let observer = Task {
-      var known: FeatureLevel?
-      for await _ in member.status.tableChanges where member.status.featureLevel != known {
-        known = member.status.featureLevel
-        wakeUps.post(())
-      }
-    }
-    defer { observer.cancel() }
     await BlockingWork.runJob(name: "martlet-convert", closing: wakeUps) {
       var retryPause: UInt64 = Self.pauseNanoseconds.lowerBound
       var pause: UInt64
       repeat {
-        let level: FeatureLevel = member.status.featureLevel
-        base.requireFormat(of: level)
-        // In format 4, the index is missing only if the commit that was to add it has failed.
-        pause = level == .safeguards ? Self.checkNanoseconds : Self.idleNanoseconds
-        guard base.needsConversion || (level >= .safeguards && base.needsIndex) else { continue }
+        pause = Self.idleNanoseconds
+        guard base.needsConversion || base.needsIndex else { continue }
         let work = base.needsConversion ? convert : addIndex
         guard !work({ wakeUps.hasClosed }) else { continue }
         pause = retryPause
@@ -72,7 +59,7 @@ package struct StoreConverter: Sendable {
     member.logger.info(
       "converted the store",
       metadata: [
-        "format": .number(base.format.version), "encrypted": "\(base.format.isEncrypted)",
+        "format": .number(LMDBStorage.formatVersion), "encrypted": "\(base.isEncrypted)",
         "size-bytes": .number(base.bytesInUse), "took": .took(since: start),
       ]
     )

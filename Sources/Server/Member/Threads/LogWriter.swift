@@ -55,7 +55,6 @@ package final class LogWriter: Sendable {
     }
     let worker = LogWriterWorker(
       log: log,
-      directory: directory,
       presence: presence,
       metrics: metrics,
       preparations: preparations,
@@ -102,11 +101,6 @@ package final class LogWriter: Sendable {
     mailbox.post(work)
   }
 
-  /// Closes the data directory to releases that do not support `level`, before anything that is posted later is written.
-  func require(_ level: FeatureLevel) {
-    worker.requiredFormat.store(Int(level.number), ordering: .releasing)
-  }
-
   /// Writes what was posted, unless the disk refuses it, then ends the threads.
   func stop() {
     mailbox.post(nil)
@@ -121,10 +115,7 @@ package final class LogWriter: Sendable {
 private final class LogWriterWorker: Sendable {
   /// The log, until the thread takes it. The thread closes its files when it ends.
   private let unstarted: Mutex<LogQueue<PosixFileSystem>?>
-  private let directory: DataDirectory
   private let presence: FilePresence
-  /// The format that the directory must have before the next write; 0 when it has it.
-  let requiredFormat = Atomic<Int>(0)
   private let metrics: MemberMetrics
   private let preparations: Mailbox<Void>
   private let report: @Sendable (LogWriter.Report) -> Void
@@ -135,14 +126,12 @@ private final class LogWriterWorker: Sendable {
 
   init(
     log: SegmentedLog<PosixFileSystem>,
-    directory: DataDirectory,
     presence: FilePresence,
     metrics: MemberMetrics,
     preparations: Mailbox<Void>,
     report: @escaping @Sendable (LogWriter.Report) -> Void
   ) {
     unstarted = Mutex(LogQueue(log))
-    self.directory = directory
     self.presence = presence
     self.metrics = metrics
     self.preparations = preparations
@@ -193,23 +182,8 @@ private final class LogWriterWorker: Sendable {
     }
   }
 
-  private func raiseFormat() throws(LogError) {
-    let format = requiredFormat.load(ordering: .acquiring)
-    guard format > 0 else { return }
-    do throws(DataDirectoryError) {
-      try directory.raiseFormat(to: format)
-    } catch {
-      guard case .failed(let file, let code) = error else {
-        throw .failed(.write, file: StateFile.identity.path(in: directory.path), code: EIO)
-      }
-      throw .failed(.write, file: file, code: code)
-    }
-    _ = requiredFormat.compareExchange(expected: format, desired: 0, ordering: .relaxed)
-  }
-
   /// Appends everything that waits and syncs once. Returns the sequence of the last write; nil when there was none.
   private func write(_ queue: inout LogQueue<PosixFileSystem>) throws(LogError) -> UInt64? {
-    try raiseFormat()
     let begin = MonotonicTime.now
     try queue.append()
     let bytes = queue.appendedBytes

@@ -3,6 +3,7 @@ package import MartletInternalProto
 package import MartletMembership
 package import MartletProto
 package import MartletReplica
+import MartletStartRules
 package import MartletThreads
 import Synchronization
 
@@ -24,6 +25,7 @@ package final class PublishedStatus: Sendable {
   package let progress: PublishedProgress
   /// See `OpenedMember.standbyMembers`.
   private let standbyMembers: MemberTable?
+  private let removalNotices: Mutex<RemovalNotices>
   private let term = Atomic<UInt64>(0)
   private let localReads = Atomic<Bool>(false)
   private let leader = Atomic<Bool>(false)
@@ -40,6 +42,7 @@ package final class PublishedStatus: Sendable {
     electionTimeout: Duration
   ) {
     progress = PublishedProgress(electionTimeout: electionTimeout)
+    removalNotices = Mutex(RemovalNotices(electionTimeout: electionTimeout))
     self.standbyMembers = standbyMembers
     role = standbyMembers == nil ? .member : .standby
     self.integrity = integrity
@@ -85,6 +88,9 @@ package final class PublishedStatus: Sendable {
 
   package var memberList: MemberTable { standbyMembers ?? tables.withLock { $0.members } }
 
+  /// At a standby, the members of its primary.
+  package var replicatedMembers: MemberTable { tables.withLock { $0.members } }
+
   var replicatedTables: ReplicatedTables { tables.withLock { $0 } }
 
   /// Yields at once, and after the replicated tables have changed. Changes that its one reader has missed are merged.
@@ -116,6 +122,13 @@ package final class PublishedStatus: Sendable {
 
   /// Whether the data comes from an etcd, and the entry `baseline` has not been applied yet.
   package var awaitsBaseline: Bool { tables.withLock { !$0.isComparable } }
+
+  /// Whether this member was removed, as `peer` says.
+  func believesRemoval(by peer: MemberID) -> Bool {
+    let leader: MemberID = current.leader
+    let now: Duration = .nanoseconds(MonotonicTime.now.nanoseconds)
+    return removalNotices.withLock { $0.believes(peer, leader: leader, now: now) }
+  }
 
   /// Called by the replica after each turn.
   func publish(_ new: ReplicaStatus) {

@@ -100,8 +100,6 @@ extension ReplicaThread {
     /// `unknown` cannot be determined. Called after the responses of the same turn.
     package var proposals:
       @Sendable (_ notDone: [ProposalBlockName], _ unknown: [ProposalBlockName]) -> Void
-    /// Peers must support this feature level from now on.
-    package var requiredLevel: @Sendable (FeatureLevel) -> Void
     /// Messages to peers.
     package var messages: @Sendable ([RaftMessage]) -> Void
     /// Messages of peers were processed, which had this many bytes together.
@@ -121,7 +119,6 @@ extension ReplicaThread {
       proposals:
         @escaping @Sendable (_ notDone: [ProposalBlockName], _ unknown: [ProposalBlockName]) ->
         Void,
-      requiredLevel: @escaping @Sendable (FeatureLevel) -> Void,
       messages: @escaping @Sendable ([RaftMessage]) -> Void,
       tookMessages: @escaping @Sendable (_ bytes: Int) -> Void,
       members: @escaping @Sendable (MemberTable) -> Void,
@@ -133,7 +130,6 @@ extension ReplicaThread {
       self.installed = installed
       self.reads = reads
       self.proposals = proposals
-      self.requiredLevel = requiredLevel
       self.messages = messages
       self.tookMessages = tookMessages
       self.members = members

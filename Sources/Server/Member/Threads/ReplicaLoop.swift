@@ -190,9 +190,6 @@ final class ReplicaLoop: @unchecked Sendable {
       machine.peerConnected(peer)
     case .offered(let peer, let level):
       machine.peer(peer, offers: level)
-      if let level, level < .supported, machine.tables.featureLevel < .supported {
-        noteLevelHeldBack(by: peer, level)
-      }
     case .priority(let peer, let priority):
       machine.peer(peer, hasPriority: priority)
     case .down(let peer):
@@ -226,10 +223,7 @@ final class ReplicaLoop: @unchecked Sendable {
       try machine.receive(message)
     } catch {
       guard let suppressed = refusedMessages.admit() else { return }
-      // Scripts may read `leftOut`, which is present even when it is zero.
-      var fields: Logger.Metadata = [
-        "peer": "\(from)", "cause": "\(error)", "leftOut": "\(suppressed)",
-      ]
+      var fields: Logger.Metadata = ["peer": "\(from)", "cause": "\(error)"]
       fields.addSuppressedCount(suppressed)
       logger.warning("rejected a message from a peer", metadata: fields)
     }
@@ -295,16 +289,6 @@ final class ReplicaLoop: @unchecked Sendable {
     logger.warning(
       "the leader's connections are closed and its peer port refuses new ones; starting an election",
       metadata: ["remote-peer-id": "\(leader)"]
-    )
-  }
-
-  private func noteLevelHeldBack(by peer: MemberID, _ level: FeatureLevel) {
-    logger.info(
-      "a member holds the feature level back: it runs an earlier release or has --max-feature-level",
-      metadata: [
-        "remote-peer-id": "\(peer)", "offered-level": .stringConvertible(level.number),
-        "supported-level": .stringConvertible(FeatureLevel.supported.number),
-      ]
     )
   }
 
@@ -386,7 +370,7 @@ final class ReplicaLoop: @unchecked Sendable {
     }
     if new.featureLevel > old?.featureLevel ?? .initial {
       logger.notice(
-        "the cluster is at \(new.featureLevel.requirement)",
+        "the cluster is at feature level \(new.featureLevel)",
         metadata: ["feature-level": .stringConvertible(new.featureLevel.number)]
       )
     }
@@ -434,11 +418,6 @@ extension ReplicaLoop: ReplicaEffects {
   }
 
   func noteRepairFinished() { callbacks.noted(.repairFinished) }
-
-  func require(_ level: FeatureLevel) {
-    callbacks.requiredLevel(level)
-    logWriter.require(level)
-  }
 
   func answerReads(ready: [UInt64], lost: [UInt64]) {
     callbacks.reads(ready, lost)

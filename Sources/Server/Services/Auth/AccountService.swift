@@ -60,7 +60,7 @@ final class AccountService: AuthService, @unchecked Sendable {
     afterBaseline(call) { [self] call in
       let state = loop.callers.state
       guard state.isEnabled else { return call.finish(RPCStatus(.authNotEnabled)) }
-      // Earlier releases imported names that are not UTF-8 unchanged.
+      // A name that is not UTF-8 may be stored unchanged, or percent-encoded.
       let user = state.user(name) ?? state.user(AuthState.importedName(name))
       let shared = shared
       hashing(call) {

@@ -75,6 +75,8 @@ enum MethodAccess {
     "/etcdserverpb.Auth/RoleGet": .account,
     "/martletpb.History/RevisionAt": .user,
     "/martletpb.History/DescribeChanges": .user,
+    // Without keys, the service requires root.
+    "/martletpb.Limits/ListLimits": .user,
     "/martletpb.Members/List": .user,
     // It reveals no more than AuthStatus.
     "/martletpb.Permissions/Changes": .anybody,

@@ -4,7 +4,17 @@ import MartletJSON
 
 /// JSON web tokens (RFC 7519) as etcd makes them: a header, claims and a signature, each in base64.
 enum SignedToken {
-  struct Claims {
+  private struct Header: Decodable {
+    let alg: String
+  }
+
+  struct Claims: Decodable {
+    enum CodingKeys: String, CodingKey {
+      case username, revision
+      case begin = "nbf"
+      case end = "exp"
+    }
+
     var username: String
     var revision: UInt64
     /// From when the token is good, in seconds since 1970; nil when it is from the start.
@@ -38,16 +48,19 @@ enum SignedToken {
     _ key: SignatureKey
   ) -> Claims? {
     let parts = token.split(separator: dot, omittingEmptySubsequences: false)
-    guard parts.count == 3, let header = object(parts[0]),
-      (try? header.text("alg")) == method.rawValue, let signature = Base64.decode(parts[2]),
+    // Nothing is parsed before the signature is verified.
+    guard parts.count == 3, let signature = Base64.decode(parts[2]),
       key.isSignature(signature, of: Array(token[..<parts[1].endIndex])),
-      let claims = object(parts[1])
+      decode(Header.self, from: parts[0])?.alg == method.rawValue
     else { return nil }
-    return try? Claims(claims)
+    return decode(Claims.self, from: parts[1])
   }
 
-  private static func object(_ part: ArraySlice<UInt8>) -> JSONObject? {
-    Base64.decode(part).flatMap { try? JSONObject($0) }
+  private static func decode<Value: Decodable>(
+    _ type: Value.Type,
+    from part: ArraySlice<UInt8>
+  ) -> Value? {
+    Base64.decode(part).flatMap { try? JSONDocument.decode(type, from: $0) }
   }
 
   /// Base64 for URLs.
@@ -60,17 +73,5 @@ enum SignedToken {
       }
     }
     return String(decoding: text, as: UTF8.self)
-  }
-}
-
-extension SignedToken.Claims {
-  fileprivate init(_ object: JSONObject) throws(JSONObject.Mismatch) {
-    guard let username = try object.text("username"),
-      let revision: UInt64 = try object.integer("revision")
-    else { throw JSONObject.Mismatch() }
-    self.username = username
-    self.revision = revision
-    begin = try object.number("nbf")
-    end = try object.number("exp")
   }
 }

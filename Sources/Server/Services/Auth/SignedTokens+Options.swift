@@ -40,10 +40,9 @@ extension SignedTokens {
       }
       self.method = method
       ttl = try Self.ttl(values["ttl"])
-      privateKey = try Self.file(values["priv-key"], "priv-key")
-      publicKey = try Self.file(values["pub-key"], "pub-key").map(EditedFile.decoded)
       // Every byte of a secret counts, as in etcd.
-      if !method.isSymmetric { privateKey = privateKey.map(EditedFile.decoded) }
+      privateKey = try Self.file(values["priv-key"], "priv-key", isText: !method.isSymmetric)
+      publicKey = try Self.file(values["pub-key"], "pub-key", isText: true)
       if method.isSymmetric && privateKey == nil {
         throw .invalid("--auth-token jwt with sign-method=\(text) needs priv-key, the secret.")
       }
@@ -62,11 +61,13 @@ extension SignedTokens {
 
     private static func file(
       _ path: String?,
-      _ name: String
+      _ name: String,
+      isText: Bool
     ) throws(ConfigurationError) -> [UInt8]? {
       guard let path else { return nil }
       do throws(EditedFile.Failure) {
-        return try EditedFile.bytes(path)
+        let bytes: [UInt8] = try EditedFile.bytes(path)
+        return isText ? try EditedFile.decoded(bytes) : bytes
       } catch {
         throw .invalid(
           "--auth-token jwt: \(name) cannot be read from \(path.debugDescription): \(error.reason)."

@@ -77,6 +77,10 @@ final class LeaseKeepingService: LeaseService, @unchecked Sendable {
     _ request: IncomingMessage<Etcdserverpb.LeaseKeepAliveRequest.View>,
     _ call: ServerCall
   ) {
+    guard !loop.readinessGuard.rejectsRenewals else {
+      renewer.forget(call.id)
+      return call.sendElsewhere()
+    }
     let lease = LeaseID(request.view.id)
     do throws(RequestError) {
       // Renewing a lease keeps its keys alive, so the user must be permitted to write them.

@@ -1,3 +1,4 @@
+import MartletAuth
 import MartletMVCC
 import MartletMember
 import MartletMembership
@@ -23,25 +24,17 @@ final class LimitService: LimitsService {
     if let problem = message.limit.map(\.problem) ?? "the request has no limit" {
       return call.finish(RPCStatus(.invalidLimit, details: problem))
     }
-    let loop = loop
-    let id = call.id
-    let encoded = message.encoded()
-    let propose: @Sendable (ServerCall) -> Void = { call in
-      encoded.withUnsafeBytes { loop.proposals.send(.setLimit, $0, call) }
-    }
-    if loop.shared.status.featureLevel >= .limits { return propose(call) }
-    Task {
-      do throws(RPCStatus) {
-        try await loop.shared.local.require(.limits, for: "a limit")
-        loop.calls.withCall(id, propose)
-      } catch {
-        loop.calls.finishCall(id, error)
-      }
-    }
+    message.encoded().withUnsafeBytes { loop.proposals.send(.setLimit, $0, call) }
   }
 
   func listLimits(_ request: IncomingMessage<Martletpb.ListLimitsRequest.View>, _ call: ServerCall)
   {
+    let keys: [[UInt8]] = Martletpb.ListLimitsRequest(request.view).keys
+    let admission: PublishedAuth.Stamp? = loop.admit(call) { user in
+      keys.isEmpty
+        ? user.isRoot : keys.allSatisfy { key in key.withUnsafeBytes { user.permitsWriting($0) } }
+    }
+    guard admission != nil else { return }
     let loop = loop
     let id = call.id
     let limiter = limiter
@@ -54,9 +47,19 @@ final class LimitService: LimitsService {
       }
       var response = limiter.list(in: shared.store)
       response.header = shared.responseHeader
-      if !response.limits.isEmpty { await LimitService.addPeers(to: &response, shared) }
+      if !keys.isEmpty {
+        response.limits = LimitService.uses(in: shared.store, of: keys).map {
+          .init(limit: $0.limit, bytes: Int64($0.used.bytes), keys: Int64($0.used.keys))
+        }
+      } else if !response.limits.isEmpty {
+        await LimitService.addPeers(to: &response, shared)
+      }
       loop.calls.respond(id, response)
     }
+  }
+
+  private static func uses(in store: Store, of keys: [[UInt8]]) -> [PrefixUse] {
+    store.prefixUses().filter { use in keys.contains { $0.starts(with: use.limit.name) } }
   }
 
   /// Sums the rejections, and takes the rate and the watches of the busiest member.

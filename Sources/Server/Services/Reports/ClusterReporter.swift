@@ -76,11 +76,24 @@ package final class ClusterReporter: Sendable {
     for reply in waiting.withLock({ $0.take() }) ?? [] { reply(.failure(.serverStopped)) }
   }
 
+  private var awaitsSuccessor: Bool {
+    let members: MemberTable = shared.status.memberList
+    guard !members.removedIDs.isEmpty else { return false }
+    let now: Int64 = SystemTime.wallNanoseconds / 1_000_000_000
+    return members.learners.contains { !$0.isReadReplica }
+      || shared.status.credentials.tokens.contains { token in
+        let id = MemberID(token.id)
+        return !token.isReadReplica && token.revoked == 0 && token.expires > now
+          && members[id] == nil && !members.isRemoved(id)
+      }
+  }
+
   private func collect() async -> Response {
     var response: Response = await ClusterObservation(shared.local) { await self.observe($0) }
       .run(as: shared.status.role)
     response.header = shared.responseHeader
     response.isManaged = shared.settings.managed != nil
+    response.awaitsSuccessor = awaitsSuccessor
     if response.isManaged {
       response.authorities = shared.status.credentials.report(
         members: shared.status.memberList,
@@ -108,10 +121,7 @@ package final class ClusterReporter: Sendable {
         try await peer.report(Martletpb.MemberReportRequest(), options: options)
       }
     } catch {
-      // Releases up to 0.2.0 do not have the method. Neither does etcd, which Raft does not reach.
-      if error.code != .unimplemented || peers.connectedSince(member.id) == nil {
-        fault = error.fault
-      }
+      fault = error.fault
     }
     // A report proves nothing about Raft, and Raft's streams may outlast the port.
     observed.isReachable = fault?.kind != .silent && peers.connectedSince(member.id) != nil

@@ -56,7 +56,8 @@ package final class DiskProbe: Sendable {
     do throws(FileError) {
       try Files.syncDirectory(path, .ifPossible)
     } catch {
-      result.failure = error.reason
+      // A lack of descriptors says nothing about the disk.
+      if error.code != EMFILE, error.code != ENFILE { result.failure = error.reason }
     }
     result.duration = begin.age
     state.withLock { $0 = result }

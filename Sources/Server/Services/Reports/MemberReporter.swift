@@ -73,7 +73,7 @@ package final class MemberReporter: Sendable {
     let source = configuration.source
     var settings = Martletpb.MemberReport(
       leaderPriority: Int64(source.leaderPriority),
-      offeredLevel: shared.local.peers.configuration.levels.offered.number,
+      offeredLevel: shared.local.peers.configuration.offeredLevel.number,
       dataDirectory: Self.absolute(shared.settings.dataDirectory)
     )
     settings.encryptionKeyFile = Self.absolute(configuration.keyring?.path ?? "")

@@ -22,6 +22,8 @@ final class ReadinessGuard {
   private var streamsMax = ReadinessGuard.streamsMin
   /// The last applied entry that a review has seen, and when one saw it first or found the member not lagging.
   private var advance: (applied: LogIndex, time: MonotonicTime) = (.zero, .now)
+  /// When a review last found the member not lagging.
+  private var keptUp: MonotonicTime = .now
 
   /// The properties of a method that decide whether it can be served.
   struct Rule {
@@ -62,6 +64,8 @@ final class ReadinessGuard {
   private static let streamsMin = 64
   /// A lagging member that applies nothing for this long counts as failed.
   private static let standstillMax: Duration = .seconds(60)
+  /// A member renews leases for this long after it has begun to lag.
+  private static let renewalGrace: Duration = .seconds(20)
 
   init(_ calls: RPCServerLoop, _ status: PublishedStatus, electionTimeoutNanoseconds: UInt64) {
     self.electionTimeoutNanoseconds = electionTimeoutNanoseconds
@@ -92,7 +96,12 @@ final class ReadinessGuard {
   func noteProgress() {
     let applied: LogIndex = status.current.applied
     if applied != advance.applied || !status.progress.isLagging { advance = (applied, .now) }
+    if !status.progress.isLagging { keptUp = .now }
   }
+
+  /// Whether renewals must go to another member. A client that knows only this one can neither use nor release its locks, so its
+  /// leases must not keep them for ever.
+  var rejectsRenewals: Bool { status.progress.isLagging && keptUp.age >= Self.renewalGrace }
 
   /// Whether a watch call must go to another member, because this one lags.
   ///

@@ -35,7 +35,6 @@ final class SettingService: SettingsService {
     }
     Task { [loop, own, message, id = call.id] in
       do throws(RPCStatus) {
-        try await loop.shared.local.require(.safeguards, for: "a setting")
         if !message.value.isEmpty, !message.skipsChecks {
           try await SettingService.check(message, own, loop.shared)
         }

@@ -34,7 +34,7 @@ package enum LogText {
     message: String,
     fields: Logger.Metadata
   ) -> String {
-    let padded = level.uppercased() + String(repeating: " ", count: max(0, 5 - level.count))
+    let padded = Columns.padded(level.uppercased(), to: 5, .left)
     var line = "\(time) \(padded) \(escaped(message))"
     for (key, value) in fields.sorted(by: { $0.key < $1.key }) {
       line += " \(escaped(key))="

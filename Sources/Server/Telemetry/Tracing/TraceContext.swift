@@ -1,3 +1,4 @@
+import MartletBase
 import Tracing
 
 /// The identity of a span, as W3C Trace Context propagates it.
@@ -34,7 +35,8 @@ extension TraceContext {
   }
 
   var traceparent: String {
-    "00-\(Self.hex(traceHigh))\(Self.hex(traceLow))-\(Self.hex(spanID))-\(isSampled ? "01" : "00")"
+    "00-\(Hex.encode(traceHigh))\(Hex.encode(traceLow))-\(Hex.encode(spanID))-"
+      + (isSampled ? "01" : "00")
   }
 
   /// Sets `state`, unless the text is too long.
@@ -46,18 +48,10 @@ extension TraceContext {
   private static func number(_ digits: Slice<UnsafeRawBufferPointer>) -> UInt64? {
     var value: UInt64 = 0
     for digit in digits {
-      switch digit {
-      case UInt8(ascii: "0")...UInt8(ascii: "9"): value = value << 4 | UInt64(digit & 0xF)
-      case UInt8(ascii: "a")...UInt8(ascii: "f"): value = value << 4 | UInt64(digit & 0xF + 9)
-      default: return nil
-      }
+      guard let part = Hex.value(of: digit), Hex.digit(part) == digit else { return nil }
+      value = value << 4 | UInt64(part)
     }
     return value
-  }
-
-  private static func hex(_ value: UInt64) -> String {
-    let digits = String(value, radix: 16)
-    return String(repeating: "0", count: 16 - digits.utf8.count) + digits
   }
 }
 

@@ -55,8 +55,8 @@ struct DataDirectoryTests {
     let text = try TemporaryFolder.read("\(try made(in: folder))/member/IDENTITY")
     #expect(
       text
-        == "martlet data directory\nformat 1\nmember 8e9e05c52164694d\ncluster cdf818194e3a8c32\n"
-        + "check 8c2fc53c8494eeb1\n"
+        == "martlet data directory\nformat 8\nmember 8e9e05c52164694d\ncluster cdf818194e3a8c32\n"
+        + "check 1bd65682b1fe804f\n"
     )
   }
 

@@ -56,6 +56,17 @@ struct ConfigurationFileTests {
     }
   }
 
+  @Test("a data directory applies only if the file has none")
+  func dataDirectoryBesideAFile() throws {
+    let variable = ["ETCD_DATA_DIR": "/variable"]
+    func directory(_ yaml: String, _ arguments: [String]) throws -> String {
+      try load(yaml: yaml, arguments, variable).configuration.dataDirectory
+    }
+    #expect(try directory("name: a", []) == "/variable")
+    #expect(try directory("name: a", ["--data-dir=/flag"]) == "/flag")
+    #expect(try directory("data-dir: /file", ["--data-dir=/flag"]) == "/file")
+  }
+
   @Test("an etcd file is understood")
   func etcdFile() throws {
     let loaded = try load(

@@ -146,6 +146,7 @@ struct ErrorTableTests {
     Row(.tooManyLimits, .failedPrecondition, "etcdserver: too many limits in cluster"),
     Row(.invalidSetting, .invalidArgument, "etcdserver: invalid setting"),
     Row(.lagging, .unavailable, "there is no connection available"),
+    Row(.invalidCompare, .invalidArgument, "etcdserver: invalid result or target of a compare"),
   ]
 
   @Test("a row's code and text", arguments: rows)

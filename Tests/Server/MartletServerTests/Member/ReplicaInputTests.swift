@@ -27,7 +27,6 @@ struct ReplicaInputTests {
       installed: { said.note("installed") },
       reads: { said.note("reads \($0) \($1)") },
       proposals: { said.note("proposals \($0.map(\.sequence)) \($1.map(\.sequence))") },
-      requiredLevel: { _ in },
       messages: { _ in said.note("messages") },
       tookMessages: { _ in said.note("took") },
       members: { _ in said.note("members") },

@@ -1,4 +1,3 @@
-import MartletDiscovery
 import MartletMembership
 import MartletProto
 import MartletRPC
@@ -32,9 +31,14 @@ struct ServiceDiscoveryTests {
     try await channel.close()
   }
 
-  @Test("a member founds the cluster that the records name")
-  func founds() async throws {
-    let records = ["_etcd-server-blue._tcp.example.test": [(host: "127.0.0.1", port: UInt16(2380))]]
+  @Test("a member founds the cluster that the records name", arguments: [false, true])
+  func founds(hasBothKinds: Bool) async throws {
+    let own = [(host: "127.0.0.1", port: UInt16(2380))]
+    let records = [
+      "_etcd-server-blue._tcp.example.test": own,
+      "_etcd-server-ssl-blue._tcp.example.test": hasBothKinds ? own : [],
+    ]
+    .filter { !$0.value.isEmpty }
     try await withNameServer(records) { address, server in
       try await withMember { configuration in
         configuration.discoverySRV = "example.test"
@@ -87,34 +91,6 @@ struct ServiceDiscoveryTests {
         } catch let error as StartError {
           #expect("\(error)".contains(text), "\(error)")
         }
-      }
-    }
-  }
-
-  @Test("answers cut anywhere, or with a byte changed, are refused or read, and never crash")
-  func damaged() throws {
-    let question = try ServiceQuestion(name: "_etcd-server._tcp.example.test", number: 7)
-    var answer: [UInt8] = [0, 7, 0x81, 0x80, 0, 1, 0, 1, 0, 0, 0, 0]
-    // The question section, without the EDNS record that follows it.
-    answer += question.datagram[12...].dropLast(11)
-    answer += [0xc0, 12, 0, 33, 0, 1, 0, 0, 0, 60, 0, 10, 0, 1, 0, 2, 9, 76, 1, 97, 0xc0, 0x1e]
-    let records = try #require(try question.records(in: answer))
-    #expect(records.count == 1)
-    #expect(records.first?.port == 2380)
-    #expect(records.first?.target.hasPrefix("a.") == true)
-    for length in 0..<answer.count {
-      #expect(throws: ServiceLookupError.self, "cut at \(length)") {
-        // Nil means that this is no answer to the question, as when its number is cut off.
-        if try question.records(in: Array(answer[..<length])) == nil {
-          throw ServiceLookupError.malformed
-        }
-      }
-    }
-    for index in answer.indices {
-      for value in [0, 0x3f, 0xc0, 0xff] as [UInt8] {
-        var changed = answer
-        changed[index] = value
-        _ = try? question.records(in: changed)
       }
     }
   }

@@ -16,10 +16,10 @@ struct SlowRequestTests {
     try await withMember(\.warningUnaryRequestDuration, .zero, logger: lines.logger) {
       member in
       _ = try await member.kv.put(.init("top-secret-key", "top-secret-value"))
-      let line = try #require(lines.containing("slow request").first)
+      let line = try #require(lines.containing("request stats").first)
       #expect(
         line.hasPrefix(
-          "warning request stats code=OK meaning=slow request method=/etcdserverpb.KV/Put remote="
+          "warning request stats code=OK method=/etcdserverpb.KV/Put remote="
         )
       )
       #expect(line.contains("remote=127.0.0.1:"))
@@ -37,7 +37,7 @@ struct SlowRequestTests {
     try await withMember(\.warningUnaryRequestDuration, .seconds(3600), logger: quiet.logger) {
       _ = try await $0.kv.put(.init("k", "v"))
     }
-    #expect(quiet.containing("slow request").isEmpty)
+    #expect(quiet.containing("request stats").isEmpty)
     let clock = ContinuousClock()
     let start = clock.now
     try await withMember(\.warningUnaryRequestDuration, .zero, logger: loud.logger) {
@@ -45,7 +45,7 @@ struct SlowRequestTests {
       for _ in 0..<300 { _ = try await member.kv.put(.init("k", "v")) }
     }
     let seconds = Int((clock.now - start).components.seconds) + 1
-    let count = loud.containing("slow request").count
+    let count = loud.containing("request stats").count
     #expect(count >= 50)
     #expect(count <= 50 + 10 * seconds)
   }
@@ -61,7 +61,7 @@ struct SlowRequestTests {
       #expect(
         line.hasPrefix(
           "warning apply request took too long entries=1 expected-duration=0s "
-            + "meaning=applying took long operation=Put took="
+            + "operation=Put took="
         )
       )
       #expect(lines.containing("top-secret").isEmpty)
@@ -72,7 +72,7 @@ struct SlowRequestTests {
   func startLine() async throws {
     let lines = LogLines()
     try await withMember(\.quotaBackendBytes, 3 << 20, logger: lines.logger) { member in
-      let line = try #require(lines.containing("serving clients").first)
+      let line = try #require(lines.containing("ready to serve client requests").first)
       for part in [
         "name=default", "member=8e9e05c52164694d", "cluster=", "clients=127.0.0.1:\(member.port)",
         "advertised=http://localhost:2379", "data=", "tls=off", "quota=3 MiB", "martlet=",

@@ -93,9 +93,6 @@ struct CorruptionTests {
         try await cluster.node(1).maintenance.alarm(.init(action: .get)).alarms.map(\.memberID)
       }
       try await cluster.put("before", "1")
-      _ = try await eventually(within: 60, "the feature level") {
-        log.containing("converted the store").count >= 3 ? true : nil
-      }
       await cluster.stopAll()
       try Self.falsify(cluster, 0)
       try await cluster.start([0, 1])

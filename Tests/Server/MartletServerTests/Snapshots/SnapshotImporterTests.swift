@@ -31,14 +31,11 @@ struct SnapshotImporterTests {
 
     let bytesMax: Int
 
-    /// With a level, the store has format 2.
-    init(in path: String, level: FeatureLevel? = nil, valueBytes: Int = 200) throws {
+    init(in path: String, valueBytes: Int = 200) throws {
       self.path = path
       mkdir("\(path)/source", 0o700)
       mkdir("\(path)/target", 0o700)
-      var options = LMDBStorage.Options()
-      options.encoding.isChecked = level != nil
-      source = try LMDBStorage(path: "\(path)/source/db", options: options)
+      source = try LMDBStorage(path: "\(path)/source/db")
       target = try LMDBStorage(path: "\(path)/target/db")
       members = try MemberTable(
         founding: InitialCluster("a=http://localhost:1"),
@@ -52,10 +49,7 @@ struct SnapshotImporterTests {
         term: Term(3),
         confState: ConfState(voters: [MemberID(1), MemberID(2)])
       )
-      var metadata = StoredMetadata(applied: mark, members: members).encoded()
-      if let level {
-        metadata.append((FeatureLevel.Requirement.metadataKey, level.requirement.encoded()))
-      }
+      let metadata = StoredMetadata(applied: mark, members: members).encoded()
       let job = try #require(store.seal(metadata: metadata))
       try job.run()
       store.finish(job)
@@ -67,7 +61,7 @@ struct SnapshotImporterTests {
       self.parts = parts
       sha256 = outgoing.sha256
       bytesMax = outgoing.bytesMax
-      #expect(parts.count > (level == nil ? 4 : 1) && parts.allSatisfy { $0.count <= 10_000 })
+      #expect(parts.count > (valueBytes == 200 ? 4 : 1) && parts.allSatisfy { $0.count <= 10_000 })
       #expect(outgoing.sentBytes == parts.joined().count)
       #expect(outgoing.sentBytes <= outgoing.bytesMax)
     }
@@ -210,15 +204,12 @@ struct SnapshotImporterTests {
     )
   }
 
-  @Test(
-    "values stay compressed only if every member can read that",
-    arguments: [FeatureLevel.limits, .safeguards]
-  )
-  func compressed(level: FeatureLevel) async throws {
+  @Test("values stay compressed")
+  func compressed() async throws {
     let folder = try TemporaryFolder()
-    let transfer = try Transfer(in: folder.path, level: level, valueBytes: 4000)
+    let transfer = try Transfer(in: folder.path, valueBytes: 4000)
     defer { transfer.close() }
-    #expect((transfer.parts.joined().count < 500 * 4000) == (level == .safeguards))
+    #expect(transfer.parts.joined().count < 500 * 4000)
     #expect(try await transfer.send(transfer.parts, announcing: transfer.bytesMax))
     try transfer.target.install(from: try #require(transfer.offered.withLock { $0.first }).path)
     let contents = try [transfer.source, transfer.target].map { storage in
@@ -235,7 +226,7 @@ struct SnapshotImporterTests {
   @Test("one that decompresses to more than was announced is rejected")
   func expanding() async throws {
     let folder = try TemporaryFolder()
-    let transfer = try Transfer(in: folder.path, level: .safeguards, valueBytes: 40_000)
+    let transfer = try Transfer(in: folder.path, valueBytes: 40_000)
     defer { transfer.close() }
     #expect(try await !transfer.send(transfer.parts, announcing: 4 << 20))
     #expect(transfer.targetNames.isEmpty)
