@@ -42,7 +42,7 @@ def link_static_programs(build: pathlib.Path, folder: pathlib.Path, symbols: pat
 def link_static_program(program: pathlib.Path, *inputs: str | pathlib.Path, symbols: pathlib.Path | None = None) -> None:
     # swiftc cannot link a static program that is position-independent, which address randomization needs.
     arguments = ["-static-pie", "-fuse-ld=lld", "-O2", "-fPIE", ROOM / "static_support.c", *inputs,
-                 *(f"-l{name}" for name in [*system_libraries(), "stdc++", "m"]),
+                 *(f"-l{name}" for name in [*system_libraries(), "resolv", "stdc++", "m"]),
                  f"-Wl,--defsym=main={program.name}_main,--build-id=sha1,-z,now,-z,pack-relative-relocs",
                  "-Wl,--wrap=getaddrinfo,--wrap=swift_copyAuxiliaryExecutablePath",
                  # Only the bounds of their sections refer to Swift's type metadata.

@@ -7,8 +7,6 @@ import MartletRPC
 struct Availability: Sendable {
   /// A plural noun that can begin a sentence, such as `Limits`.
   let subject: String
-  /// The first release of Martlet with the page's calls.
-  let release: String
 
   static func unavailable(_ sentence: String) -> JSONValue { ["unavailable": .string(sentence)] }
 
@@ -26,8 +24,7 @@ struct Availability: Sendable {
       return "the console's user does not have the root role"
     }
     if error.isUnimplemented {
-      return "they require a member that runs Martlet \(release) or later, and this endpoint is "
-        + "etcd, an earlier release or a proxy"
+      return "they require a member that runs Martlet, and this endpoint is etcd or a proxy"
     }
     if error.kind == .readAtStandby { return "this endpoint is a standby" }
     guard error.isFailedPrecondition else { return nil }

@@ -14,9 +14,8 @@ enum BackupMethods {
       throw ConsoleFailure(502, "No endpoint describes the cluster.", detail: detail)
     }
     guard view.server == .martlet else {
-      let server = view.server == .etcd ? "is etcd" : "runs an earlier release"
       return Availability.unavailable(
-        "The continuous backup requires Martlet 0.3.0 or later, and this endpoint \(server). "
+        "The continuous backup requires a member that runs Martlet, and this endpoint is etcd or a proxy. "
           + "You can download a snapshot on the Members page."
       )
     }
@@ -41,7 +40,7 @@ enum BackupMethods {
       "lagMilliseconds": .integer(report.lagMilliseconds), "failure": .string(report.failure),
       "isEncrypted": .bool(report.keyFingerprint != 0), "heldBytes": .integer(report.heldBytes),
       "heldBytesMax": .integer(report.heldBytesMax),
-      "verification": report.verification.map { json($0) },
+      "verification": json(report.verification ?? .init()),
     ]
   }
 

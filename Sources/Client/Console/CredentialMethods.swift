@@ -6,10 +6,7 @@ import MartletProto
 
 /// The page's call about a managed cluster's certificates, tokens and authorities. Times are in milliseconds since 1970.
 enum CredentialMethods {
-  private static let availability = Availability(
-    subject: "Client certificates and join tokens",
-    release: "0.4.0"
-  )
+  private static let availability = Availability(subject: "Client certificates and join tokens")
 
   static func all(_ store: ConsoleStore) -> [String: ConsoleMethod] {
     let credentials = store.client.credentials.withDeadline(store.connection.timeout)

@@ -4,7 +4,7 @@ import MartletProto
 
 /// The page's call about the limits of prefixes and users.
 enum LimitMethods {
-  private static let availability = Availability(subject: "Limits", release: "0.3.0")
+  private static let availability = Availability(subject: "Limits")
 
   static func all(_ store: ConsoleStore) -> [String: ConsoleMethod] {
     [

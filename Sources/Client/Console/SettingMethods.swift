@@ -4,7 +4,7 @@ import MartletKeyTools
 
 /// The page's call about the cluster's settings.
 enum SettingMethods {
-  private static let availability = Availability(subject: "Cluster settings", release: "0.4.0")
+  private static let availability = Availability(subject: "Cluster settings")
 
   static func all(_ store: ConsoleStore) -> [String: ConsoleMethod] {
     let settings = store.client.settings.withDeadline(store.connection.timeout)

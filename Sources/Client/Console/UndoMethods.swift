@@ -178,6 +178,7 @@ final class UndoMethods: Sendable {
     var writer = UndoWriter(connection, plan)
     var omitted: [JSONValue] = []
     var reported = 0
+    var unsaved: InputError?
     do {
       try await writer.run { event in
         switch event {
@@ -188,16 +189,17 @@ final class UndoMethods: Sendable {
           guard done - reported >= Self.keysPerProgress else { return }
           reported = done
           try await lines.send(["done": .integer(done)])
-        // The message of a failure says so.
-        case .unsaved: break
+        case .unsaved(let error): unsaved = error
         }
       }
     } catch {
       var failure = ConsoleFailure(any: error)
       failure.message +=
         " \(writer.counts.changed) of \(plan.counts.changed) keys were changed."
-        + " To continue, undo to revision \(plan.targetRevision) again"
-        + (writer.fallback.map { "; \($0)." } ?? ".")
+        + " To continue, undo to revision \(plan.targetRevision) again."
+      if let unsaved {
+        failure.message += " If it has been compacted, that needs a backup: \(unsaved)."
+      }
       throw failure
     }
     try await lines.send([

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletClient
 import MartletProto
 import MartletTerminal
@@ -137,15 +138,8 @@ extension Assessment {
     return lines
   }
 
-  /// Pads all columns but the last.
   private static func aligned(_ rows: [[String]]) -> [String] {
-    let rows = rows.map { $0.map { ControlCharacters.escaped($0) } }
-    let widths = (rows.first ?? []).indices.map { column in rows.map { $0[column].count }.max() ?? 0
-    }
-    return rows.map { row in
-      zip(row.dropLast(), widths).map { $0 + String(repeating: " ", count: $1 - $0.count + 2) }
-        .joined() + (row.last ?? "")
-    }
+    Columns.lines(rows.map { $0.map { ControlCharacters.escaped($0) } })
   }
 }
 

@@ -27,11 +27,10 @@ package struct Assessment: Sendable {
   /// In seconds since 1970.
   let now: Int64
 
-  /// `dueIndex` is a log index that a member had applied at an earlier survey. `now` is in seconds since 1970.
+  /// `now` is in seconds since 1970.
   package init(
     _ endpoints: [EndpointResult],
     certificate: ClientCertificate? = nil,
-    dueIndex: UInt64 = 0,
     now: Int64
   ) {
     self.endpoints = endpoints
@@ -39,7 +38,6 @@ package struct Assessment: Sendable {
     self.now = now
     var combined = ClusterView(combining: endpoints.compactMap(\.view))
     combined?.noteFailures(at: endpoints)
-    combined?.dueIndex = dueIndex
     cluster = combined
     guard let cluster else {
       assessWithoutView()
@@ -57,9 +55,9 @@ package struct Assessment: Sendable {
     let slowness: [Problem] = cluster.slownessProblems
     found = cluster.voters.allSatisfy(\.isWorking) ? slowness + found : found + slowness
     found =
-      cluster.divergenceProblems + cluster.excludedMemberProblems
+      cluster.divergenceProblems + cluster.upgradeProblems + cluster.excludedMemberProblems
       + cluster.certificateProblems(now: now, haveExpired: true) + found + cluster.keptFileProblems
-    found += cluster.recordedTimeProblems
+    found += cluster.replacementProblems + cluster.recordedTimeProblems
     found += cluster.machineProblems + cluster.handshakeProblems + cluster.processProblems
     found += cluster.settingProblems + cluster.unequalSpaceProblems
     found += cluster.auditProblems + cluster.accessProblems
@@ -67,9 +65,7 @@ package struct Assessment: Sendable {
       cluster.backupProblems + cluster.certificateProblems(now: now, haveExpired: false)
       + ownCertificateProblems
     found += cluster.credentialProblems(now: now, except: certificate?.record.serial)
-    found +=
-      cluster.clockProblems(now: now) + endpointProblems(cluster) + cluster.unverifiedNotes
-      + cluster.notes
+    found += cluster.clockProblems(now: now) + endpointProblems(cluster) + cluster.notes
     found = cluster.deployed(found)
     problems = [.critical, .warning, .note].flatMap { level in found.filter { $0.severity == level }
     }
@@ -243,6 +239,15 @@ package struct Assessment: Sendable {
       if view.standby != nil, cluster.standby == nil {
         let step = "It rejects writes. Remove it from --endpoints, and ask it separately."
         return Problem(.endpointStandby, .note, "\(result.endpoint) is a standby", [.init(step)])
+      }
+      if view.clusterID == cluster.clusterID, view.isQuorumConfirmed, cluster.isQuorumConfirmed,
+        view.voters.count == 1, cluster.voters.count > 2
+      {
+        let step = Remedy(
+          "It was recovered while the others kept their quorum, and both sides accept writes. Export what you need from one side, stop it, and add its machines to the other."
+        )
+        let summary: String = "\(result.endpoint) has become a cluster of its own"
+        return Problem(.endpointOtherCluster, .warning, summary, [step])
       }
       guard view.clusterID != cluster.clusterID else { return nil }
       return Problem(

@@ -15,9 +15,6 @@ package struct ClusterSurvey: Sendable {
   /// The further surveys after one that has found a member without a leader, and the pause before each.
   private static let repetitionsMax: Int = 2
   private static let repetitionPause = Duration.milliseconds(50)
-  /// As long as a member has for a linearizable read when it reports.
-  private static let catchUpTimeout = Duration.seconds(2)
-  private static let catchUpPause = Duration.milliseconds(200)
   private static let metricsTimeout = Duration.seconds(3)
 
   /// Uses the endpoints and settings of `client`. `timeout` applies to each call. Call `close` at the end.
@@ -44,36 +41,18 @@ package struct ClusterSurvey: Sendable {
 
   /// Examines all endpoints concurrently.
   package func assess() async -> Assessment {
-    let assessment: Assessment = await assessAcrossTransfer(dueIndex: 0)
-    return assessment.health == .healthy ? await confirmProgress(since: assessment) : assessment
-  }
-
-  /// Releases up to 0.6.0 neither report nor relay whether a voter can read. Such a voter must soon have applied what
-  /// the others have applied now, as a linearizable read would require.
-  private func confirmProgress(since first: Assessment) async -> Assessment {
-    guard let index = first.cluster?.appliedIndexMax else { return first }
-    let deadline: ContinuousClock.Instant = .now + Self.catchUpTimeout
-    var latest: Assessment = first
-    while latest.cluster?.hasVoterWithoutReadiness(behind: index) == true, .now < deadline {
-      guard (try? await Task.sleep(for: Self.catchUpPause)) != nil else { break }
-      latest = await assessAcrossTransfer(dueIndex: index)
-    }
-    return latest
-  }
-
-  /// During a leadership transfer, each member has no leader for some milliseconds.
-  private func assessAcrossTransfer(dueIndex: UInt64) async -> Assessment {
-    var assessment: Assessment = await assessOnce(dueIndex: dueIndex)
+    var assessment: Assessment = await assessOnce()
+    // During a leadership transfer, each member has no leader for some milliseconds.
     for _ in 0..<Self.repetitionsMax {
       guard assessment.problems.contains(where: { $0.code == .memberLeaderless }),
         (try? await Task.sleep(for: Self.repetitionPause)) != nil
       else { break }
-      assessment = await assessOnce(dueIndex: dueIndex)
+      assessment = await assessOnce()
     }
     return assessment
   }
 
-  private func assessOnce(dueIndex: UInt64) async -> Assessment {
+  private func assessOnce() async -> Assessment {
     let results = try? await Concurrency.map(connections, atOnce: .max) { endpoint, connection in
       let first = EndpointResult(endpoint, await Self.examine(endpoint, connection))
       return [first] + (await Self.probeBehindGateway(first, connection))
@@ -81,7 +60,6 @@ package struct ClusterSurvey: Sendable {
     return Assessment(
       results?.flatMap { $0 } ?? [],
       certificate: connections.first?.connection.client.ownCertificate,
-      dueIndex: dueIndex,
       now: SystemTime.wallNanoseconds / 1_000_000_000
     )
   }
@@ -126,7 +104,7 @@ package struct ClusterSurvey: Sendable {
         try await connection.call("Reports/ClusterReport", request, isRead: true)
       var view = ClusterView(response)
       // Unlike the Limits service, the metrics need no root role, so no user causes a denial here.
-      if view.featureLevel >= ClusterView.limitsFeatureLevel, view.isQuorumConfirmed {
+      if view.isQuorumConfirmed {
         view.limits = await metrics(of: endpoint, connection)?.limits ?? []
       }
       return .view(view)

@@ -52,11 +52,11 @@ extension ClusterView {
 
   var accessProblems: [Problem] {
     adoptionProblems + authenticationProblems + missingSafeguardProblems + revocationProblems
-      + auditedReadProblems
+      + auditedReadProblems + v2PrefixProblems
       + retentionProblems + members.flatMap(fileProblems) + encryptionProblems
   }
 
-  /// Releases up to 0.3.0 do not report their flags.
+  /// etcd does not report its flags.
   private var reporting: [MemberHealth] { members.filter { $0.report?.safeguards != nil } }
 
   /// With etcd's flags, disabled authentication is the default.
@@ -113,6 +113,19 @@ extension ClusterView {
           "the revocation list in --\(name) of \(member.label) differs from the newest one"
         return Problem(.revocationListsDiffer, .warning, summary, [.init(step)])
       }
+    }
+  }
+
+  private var v2PrefixProblems: [Problem] {
+    let name: String = "experimental-enable-v2v3"
+    // Members of the previous release do not report this flag.
+    guard let model = reporting.first(where: { $0.flag(name) != nil }) else { return [] }
+    return reporting.filter {
+      $0.version == model.version && $0.flag(name)?.digest != model.flag(name)?.digest
+    }.map { member in
+      let step = Remedy.restart("Restart the members with the same --\(name).")
+      let summary: String = "\(member.label) has another prefix for v2 keys than \(model.label)"
+      return Problem(.v2PrefixesDiffer, .warning, summary, [step])
     }
   }
 
@@ -180,7 +193,7 @@ extension ClusterView {
     for member: MemberHealth,
     _ flags: [Martletpb.SafeguardFlag]
   ) -> [Remedy]? {
-    guard hasSettings, let file = flags.first, file.name == "audit-log",
+    guard let file = flags.first, file.name == "audit-log",
       member.allowsSetting(path: file.value), flags.allSatisfy({ member.follows($0.name) })
     else { return nil }
     return flags.map { settingStep("Set it for all members:", $0.name, $0.value) }

@@ -142,6 +142,16 @@ extension ClusterView {
 
   // MARK: Members
 
+  /// With more voters, or with one, the successor adds no tolerance of a failure that a script could count on.
+  var replacementProblems: [Problem] {
+    guard awaitsSuccessor, hasQuorum, voters.count == 2, standby == nil else { return [] }
+    let step = Remedy(
+      "Stop no member until the new one has joined, and votes. To keep two members, revoke its token or remove it."
+    )
+    let summary: String = "the successor of a removed member does not vote yet"
+    return [Problem(.replacementIncomplete, .warning, summary, [step])]
+  }
+
   /// One for each member whose new connections fail.
   var handshakeProblems: [Problem] {
     members.compactMap { member in
@@ -292,7 +302,7 @@ extension ClusterView {
       steps.append(
         .init(
           "Otherwise do not stop it, because its open files may be the last copy. Save them, and restore that snapshot:",
-          "martletctl snapshot save rescued.db --endpoints \(url)"
+          "martletctl snapshot save rescued.db --allow-stale --endpoints \(url)"
         )
       )
     }

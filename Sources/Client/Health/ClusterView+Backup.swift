@@ -6,9 +6,8 @@ import MartletRPC
 extension ClusterView {
   /// A backup that works is less than a second behind, in addition to its upload interval.
   private static let backupLagMillisecondsMax: Int64 = 10_000
-  private static let backupFeatureLevel: UInt64 = 5
-  /// A new leader finds the backup's restore point within this time. Below the level, it may first wait for its predecessor.
-  private static let firstListing: (milliseconds: Int64, featureLevel: UInt64) = (2000, 7)
+  /// A new leader finds the backup's restore point within this time.
+  private static let firstListingMilliseconds: Int64 = 2000
   /// A standby lists its backup within this time after its poll interval.
   private static let listingAgeMillisecondsMax: Int64 = 30_000
   private static let intervalMillisecondsMax: Int64 = 30_000
@@ -60,7 +59,7 @@ extension ClusterView {
         && (url.hasPrefix("s3:")
           || member.allowsSetting(path: String(url.dropFirst("file:".count))))
     }
-    if hasSettings, isSettable {
+    if isSettable {
       return [
         Problem(
           .backupNotConfigured,
@@ -78,22 +77,6 @@ extension ClusterView {
   /// One problem for each cause.
   private var failureProblems: [Problem] {
     let failing = backups.filter { !$0.report.failure.isEmpty && !$0.report.lacksKey }
-    if featureLevel < Self.backupFeatureLevel,
-      let first = failing.first(where: { $0.member.id == leaderID }) ?? failing.first
-    {
-      let step = Remedy.start(
-        "Start or upgrade these members, and remove --max-feature-level. The backup then begins by itself."
-      )
-      return [
-        Problem(
-          .backupNotBegun,
-          .warning,
-          "the backup has not begun",
-          cause: first.report.failure,
-          [step]
-        )
-      ]
-    }
     var seen: Set<String> = []
     return failing.map(\.report.failure).filter { seen.insert($0).inserted }.map { failure in
       let affected = failing.filter { $0.report.failure == failure }
@@ -145,9 +128,9 @@ extension ClusterView {
     }
     let interval = min(max(report.uploadIntervalMilliseconds, 0), Self.intervalMillisecondsMax)
     guard report.lagMilliseconds >= Self.backupLagMillisecondsMax + interval else {
-      guard report.latest == nil, report.lagMilliseconds >= Self.firstListing.milliseconds,
-        featureLevel >= Self.firstListing.featureLevel
-      else { return [] }
+      guard report.latest == nil, report.lagMilliseconds >= Self.firstListingMilliseconds else {
+        return []
+      }
       let step: String =
         "\(member.label) has yet to read the target. If this persists, check the target and the network."
       return [

@@ -7,18 +7,7 @@ extension ClusterView {
   private static let verificationGraceMilliseconds: Int128 = 3_600_000
 
   var verificationProblems: [Problem] {
-    guard let (member, report) = uploader else { return [] }
-    guard let verification = report.verification else {
-      let step = Remedy("Upgrade \(member.label) to 0.4.0 or later.")
-      return [
-        Problem(
-          .backupVerificationOff,
-          .note,
-          "the leader's release does not verify the backup",
-          [step]
-        )
-      ]
-    }
+    guard let (member, report) = uploader, let verification = report.verification else { return [] }
     let wait = Remedy(
       "Wait until \(member.label) has read the backup back. If this persists, check its log."
     )
@@ -85,19 +74,27 @@ extension ClusterView {
           Problem(.backupKeyOutdated, .warning, summary, cause: report.keyProblem, [step])
         )
       }
+      if report.lostKeyFingerprint != 0 {
+        let step = Remedy.restart(
+          "Restart the members once with --backup-key-file CURRENT,EARLIER. If the earlier key is lost, this ends when those points expire."
+        )
+        let summary: String = "the current key does not restore the backup's earlier points"
+        let cause: String = "they need the key \(String(report.lostKeyFingerprint, radix: 16))"
+        problems.append(Problem(.backupKeyLost, .warning, summary, cause: cause, [step]))
+      }
       return problems
     }
   }
 }
 
 extension Martletpb.BackupReport {
-  /// Says "restorable" only of a point that was read back, and is not in doubt.
+  /// Says "restorable" only of a backup that was read back, and is not in doubt.
   var verificationText: String {
     guard let verification, let position = verification.last?.position else {
       return "not verified"
     }
     return verification.doubt.isEmpty
-      ? "restorable to \(position.text), verified \(verification.ageText) ago"
+      ? "restorable; last verified \(verification.ageText) ago, at \(position.text)"
       : "in doubt; last verified \(verification.ageText) ago, at revision \(position.revision)"
   }
 }

@@ -15,11 +15,7 @@ extension ClusterView {
       guard let own = view.observer, let index = members.firstIndex(where: { $0.id == own.id })
       else { continue }
       if limits.isEmpty { limits = view.limits }
-      // An observer of an earlier release does not relay the newer fields.
-      if members[index].report == nil || own.report?.divergence != nil
-        || (own.report?.memory != nil && members[index].report?.memory == nil)
-        || (own.report?.progress != nil && members[index].report?.progress == nil)
-      {
+      if members[index].report == nil || own.report?.divergence != nil {
         members[index].report = own.report
       }
       if members[index].version.isEmpty { members[index].version = own.version }
@@ -36,13 +32,6 @@ extension ClusterView {
     }
     for view in views where view.clusterID == clusterID && view.isQuorumConfirmed {
       for peer in view.members where peer.state == .down { noteBrokenLink(view.observerID, peer) }
-      for peer in view.members where peer.report?.progress != nil {
-        // The endpoint of a member that is starting does not respond, so only a current observer relays its state.
-        guard let index = members.firstIndex(where: { $0.id == peer.id }),
-          members[index].report?.progress == nil
-        else { continue }
-        members[index].report?.progress = peer.report?.progress
-      }
     }
     // Names such as m2 and m10 are in numerical order.
     members.sort { ($0.label.count, $0.label, $0.id) < ($1.label.count, $1.label, $1.id) }

@@ -34,7 +34,6 @@ extension LimitStatus {
 
 // Problems of limits and of the audit log.
 extension ClusterView {
-  static let limitsFeatureLevel: UInt64 = 6
   /// The share of a limit at which its use is reported. It equals the threshold of the alert rule.
   private static let limitShareMax = 0.9
   private static let namedLimitsMax = 5

@@ -55,16 +55,7 @@ extension ClusterView {
       steps.append(.init("The data of \(copies) was copied from another member, and has no vote."))
     }
     let groups = mismatch.groups.map(\.memberIDs).sorted { list($0) < list($1) }
-    return steps + choices(groups) + groups.flatMap(upgradeSteps(toKeep:))
-  }
-
-  /// Without this, only the data of the upgraded members would be offered.
-  private func upgradeSteps(toKeep group: [UInt64]) -> [Remedy] {
-    let holders = voters.filter { group.contains($0.id) }
-    guard !holders.contains(where: \.canResolve),
-      let kept = holders.first(where: \.predatesResolve)
-    else { return [] }
-    return [.init("To keep the data of \(kept.label), upgrade it, and check the status again.")]
+    return steps + choices(groups)
   }
 
   /// The remedy for an alarm whose cause no member knows.
@@ -79,10 +70,7 @@ extension ClusterView {
     let others = voters.filter { voter in !named.contains { $0.id == voter.id } }.map(\.id)
     let groups = named.isEmpty ? others.map { [$0] } : [others]
     let alternatives = choices(groups)
-    if !alternatives.isEmpty, !named.contains(where: { $0.version == MemberHealth.earlierVersion })
-    {
-      return stepsToStart(named) + alternatives + groups.flatMap(upgradeSteps(toKeep:))
-    }
+    if !alternatives.isEmpty { return stepsToStart(named) + alternatives }
     let target = named.count == 1 ? argument(for: named[0]) : "NAME"
     return [
       .init("Find out whose data differs:", "martletctl endpoint hashkv --cluster"),
@@ -103,7 +91,7 @@ extension ClusterView {
   /// One alternative for each group that has a member whose data can be kept.
   private func choices(_ groups: [[UInt64]]) -> [Remedy] {
     groups.compactMap { group -> Remedy? in
-      let able = voters.filter { server == .martlet && group.contains($0.id) && $0.canResolve }
+      let able = voters.filter { server == .martlet && group.contains($0.id) && $0.canLead }
       guard let kept = able.first(where: { $0.id == leaderID }) ?? able.first else { return nil }
       return Remedy(
         "To keep the data of \(kept.label), and repair the members that differ from it:",
@@ -132,10 +120,6 @@ extension ClusterView {
 }
 
 extension MemberHealth {
-  /// Whether it can become the leader, and implements `Mismatches.Resolve`.
-  fileprivate var canResolve: Bool { isWorking && report != nil && !predatesResolve }
-
-  fileprivate var predatesResolve: Bool {
-    version == Self.earlierVersion || version == "Martlet 0.3.0"
-  }
+  /// The member whose data is kept must become the leader.
+  fileprivate var canLead: Bool { isWorking && report != nil }
 }

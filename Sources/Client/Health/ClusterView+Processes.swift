@@ -12,24 +12,19 @@ extension ClusterView {
   }
 
   private func memoryProblems(of member: MemberHealth) -> [Problem] {
-    guard let memory = member.report?.memory, memory.limitBytes > 0 else { return [] }
+    guard let memory = member.report?.memory, let space = member.report?.space,
+      memory.limitBytes > 0
+    else { return [] }
     var problems: [Problem] = []
     let raise = Remedy.restart("If you can, give \(member.label) more memory, and restart it.")
-    let space: Martletpb.SpaceReport? = member.report?.space
-    let used: Int128 =
-      space.map { Int128($0.memoryBytesUsed) }
-      ?? Int128(memory.keyIndexBytes) + Int128(memory.leaseBytes)
-    let percent: Int128 = used * 100 / Int128(memory.limitBytes)
-    if percent >= Self.dataMemoryPercentMax || space?.isMemoryFull == true {
+    let percent: Int128 = Int128(space.memoryBytesUsed) * 100 / Int128(memory.limitBytes)
+    if percent >= Self.dataMemoryPercentMax || space.isMemoryFull {
       let summary: String =
-        space?.isMemoryFull == true
+        space.isMemoryFull
         ? "keys and leases fill the memory of \(member.label), which rejects writes"
         : "keys and leases take \(percent) % of the memory limit of \(member.label)"
       let sizes: String =
-        space.map {
-          "live: \(ByteCount.text($0.liveMemoryBytes)), history: \(ByteCount.text($0.historyMemoryBytes)), allowed: \(ByteCount.text($0.memoryBytesMax))"
-        }
-        ?? "key index: \(ByteCount.text(memory.keyIndexBytes)), leases: \(ByteCount.text(memory.leaseBytes))"
+        "live: \(ByteCount.text(space.liveMemoryBytes)), history: \(ByteCount.text(space.historyMemoryBytes)), allowed: \(ByteCount.text(space.memoryBytesMax))"
       let cause = "\(sizes), limit: \(ByteCount.text(memory.limitBytes))"
       problems.append(
         Problem(.memoryLow, .warning, summary, cause: cause, memorySteps(for: member))

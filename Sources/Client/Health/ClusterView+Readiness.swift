@@ -5,11 +5,7 @@ extension ClusterView {
   /// Reports are not taken at the same instant, so small differences mean nothing.
   private static let lagEntriesMax: UInt64 = 10_000
 
-  var appliedIndexMax: UInt64 { members.compactMap(\.report?.appliedIndex).max() ?? 0 }
-
-  func hasVoterWithoutReadiness(behind index: UInt64) -> Bool {
-    server == .martlet && voters.contains { $0.readiness == nil && $0.isBehind(index) }
-  }
+  private var appliedIndexMax: UInt64 { members.compactMap(\.report?.appliedIndex).max() ?? 0 }
 
   /// `subject` names the member with its role.
   func readinessProblem(with member: MemberHealth, _ subject: String) -> Problem? {
@@ -37,28 +33,9 @@ extension ClusterView {
     case .serving where !isReady && isQuorumConfirmed:
       state = "did not complete a linearizable read in time"
     case nil where member.isEndpointClosed: state = "serves no clients at its endpoint"
-    case nil where member.isBehind(dueIndex): state = "did not apply the latest entries in time"
     default: return nil
     }
     return Problem(.memberNotReady, .warning, "\(subject) \(state)", cause: behind, [wait])
-  }
-
-  /// The voters that say whether they serve, but whose reports an earlier release has relayed without that.
-  package var unverifiedVoters: [MemberHealth] {
-    voters.filter { member in
-      member.report != nil && member.readiness == nil && member.version.hasPrefix("Martlet ")
-        && !(2...6).contains { member.version.hasPrefix("Martlet 0.\($0).") }
-    }
-  }
-
-  var unverifiedNotes: [Problem] {
-    guard !unverifiedVoters.isEmpty else { return [] }
-    let summary =
-      "it is unknown whether \(Wording.list(unverifiedVoters.map(\.label))) can serve clients"
-    let step = Remedy(
-      "An earlier release does not relay that. Add an upgraded member to --endpoints."
-    )
-    return [Problem(.membersNotExamined, .note, summary, [step])]
   }
 
   /// Unlike etcd, a member needs its own connections to its peers, even if theirs reach it.
@@ -90,7 +67,7 @@ extension MemberHealth {
     case serving, lagging, starting, stopping, other
   }
 
-  /// Nil for a release up to 0.6.0, and in a report that such a release has relayed.
+  /// Nil for etcd, and without a report.
   var readiness: Readiness? {
     switch report?.progress?.readiness {
     case nil: nil
@@ -100,10 +77,5 @@ extension MemberHealth {
     case "stopping": .stopping
     default: .other
     }
-  }
-
-  /// False if there is no report.
-  fileprivate func isBehind(_ index: UInt64) -> Bool {
-    report.map { $0.appliedIndex < index } ?? false
   }
 }

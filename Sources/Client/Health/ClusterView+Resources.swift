@@ -152,7 +152,7 @@ extension ClusterView {
   var notes: [Problem] {
     guard hasQuorum else { return [] }
     var notes: [Problem] = []
-    if voters.count == 2, members.allSatisfy({ $0.role != .learner }) {
+    if voters.count == 2, !awaitsSuccessor, members.allSatisfy({ $0.role != .learner }) {
       notes.append(
         Problem(.twoMembers, .note, "two members tolerate no failure", [.addThirdMember])
       )
@@ -181,10 +181,7 @@ extension ClusterView {
       notes.append(Problem(.leaderNotPreferred, .note, summary, [step]))
     }
     if Set(members.map(\.version).filter { !$0.isEmpty }).count > 1, switchProblem == nil {
-      let caveat: String =
-        voters.contains { $0.readiness == nil }
-        ? " Members up to 0.6.0 notice a failed disk only at the next write." : ""
-      let step = Remedy("Finish the upgrade, one member at a time.\(caveat)")
+      let step = Remedy("Finish the upgrade, one member at a time.")
       notes.append(Problem(.versionsDiffer, .note, "the members run different versions", [step]))
     }
     let silent = members.filter { $0.report == nil && ($0.state == .up || $0.state == .unknown) }

@@ -10,15 +10,15 @@ extension ClusterView {
     alarms = response.alarms
     featureLevel = response.featureLevel
     isManaged = response.isManaged
-    for index in members.indices where isManaged { members[index].fault?.advice = "" }
     settings = response.settings
     isBackupPaused = response.isBackupPaused
+    awaitsSuccessor = response.awaitsSuccessor
     authorities = response.authorities
     isAuthDisabled = !response.isAuthEnabled
     isQuorumConfirmed = response.hasQuorum
   }
 
-  /// For etcd, and for Martlet up to 0.2.0. Only their metrics tell which peers they are connected to.
+  /// For an endpoint that has only etcd's API. Only the metrics tell which peers its member is connected to.
   init(
     _ status: Etcdserverpb.StatusResponse,
     members list: [Etcdserverpb.Member],
@@ -27,12 +27,12 @@ extension ClusterView {
   ) {
     self.init(status.header)
     self.isQuorumConfirmed = isQuorumConfirmed
-    server = metrics?.isMartlet ?? (status.dbSizeLive > 0) ? .earlierMartlet : .etcd
+    server = metrics?.isMartlet ?? (status.dbSizeLive > 0) ? .proxiedMartlet : .etcd
     alarms = status.errors.compactMap { .init(statusError: $0) }
     members = list.map { listed in
       var member = MemberHealth(listed)
       if listed.id == observerID {
-        member.version = server == .etcd ? "etcd \(status.version)" : MemberHealth.earlierVersion
+        if server == .etcd { member.version = "etcd \(status.version)" }
         member.report = report(status, metrics)
       } else if listed.name.isEmpty {
         member.state = .notStarted
@@ -70,8 +70,6 @@ extension ClusterView {
 }
 
 extension MemberHealth {
-  static let earlierVersion = "Martlet 0.2.0 or earlier"
-
   fileprivate init(_ listed: Etcdserverpb.Member) {
     self.init(id: listed.id, name: listed.name)
     role = listed.isLearner ? .learner : .voter
@@ -91,7 +89,9 @@ extension MemberHealth {
     }
     if name.isEmpty { name = listed.reservedName }
     if listed.isReadReplica { role = .readReplica }
-    fault = observed.fault
+    if !observed.failure.isEmpty {
+      fault = ConnectionFault(.init(rawValue: observed.failureKind) ?? .other, observed.failure)
+    }
     report = observed.report
     recentStarts = observed.recentStarts
     if observed.runsEtcd {
@@ -100,8 +100,6 @@ extension MemberHealth {
       fault = nil
     } else if !observed.version.isEmpty {
       version = "Martlet \(observed.version)"
-    } else if observed.isReachable, observed.report == nil, observed.failure.isEmpty {
-      version = Self.earlierVersion
     }
   }
 }

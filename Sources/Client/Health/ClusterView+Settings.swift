@@ -2,15 +2,11 @@ import MartletProto
 
 // Problems of members that do not follow the cluster's settings, and remedies that use a setting.
 extension ClusterView {
-  static let settingsFeatureLevel: UInt64 = 7
   /// A voter's own value of these affects the whole cluster: while it leads, or by its alarms and compactions.
   private static let sharedByVoters: Set<String> = [
     "backup-url", "backup-retention", "backup-verify-interval", "quota-backend-bytes",
     "auto-compaction-mode", "auto-compaction-retention",
   ]
-
-  /// Whether `martletctl setting set` works.
-  var hasSettings: Bool { server == .martlet && featureLevel >= Self.settingsFeatureLevel }
 
   /// The cluster's value, which may be withheld; nil unless the setting is set.
   func setting(_ name: String) -> String? { settings.first { $0.name == name }?.value }

@@ -16,7 +16,9 @@ extension ClusterView {
     // Martlet's quota does not count the free pages of the file.
     if server == .etcd { steps.append(.init("Shrink the files:", "martletctl defrag --cluster")) }
     let compacts = server != .martlet || observer?.report?.autoCompactionMode.isEmpty == false
-    if hasSettings, members.allSatisfy({ $0.report == nil || $0.follows("quota-backend-bytes") }) {
+    if server == .martlet,
+      members.allSatisfy({ $0.report == nil || $0.follows("quota-backend-bytes") })
+    {
       let raise = "If that is not enough, run `martletctl setting set quota-backend-bytes SIZE`"
       let mode = compacts ? "" : ", or `martletctl setting set auto-compaction-mode space`"
       return steps + [.init("\(raise)\(mode).")]
@@ -29,12 +31,7 @@ extension ClusterView {
 
   func memorySteps(for member: MemberHealth) -> [Remedy] {
     let raise = Remedy.restart("Or give \(member.label) more memory, and restart it.")
-    guard let space = member.report?.space else {
-      let delete = Remedy(
-        "Delete keys in batches of a few thousand, because this release needs much memory for a large deletion. Then compact the history."
-      )
-      return [.init("Find the prefixes with the most keys:", "martletctl usage"), delete, raise]
-    }
+    let space: Martletpb.SpaceReport = member.report?.space ?? .init()
     // With little in use, the memory is held by keys that the last compaction had to leave, or by gaps between the others.
     let holdsRemains: Bool =
       space.isMemoryFull && space.memoryBytesUsed < space.memoryBytesMax / 10 * 9

@@ -48,13 +48,8 @@ extension ClusterView {
     for name in names {
       let value: String = model.spaceValue(name)
       let others: [MemberHealth] = compared.filter { $0.spaceValue(name) != value }
-      if hasSettings {
-        steps.append(settingStep("Give all members the \(name) of \(model.label):", name, value))
-        restarts += others.filter { !$0.follows(name) }.flatMap { removal(name, $0) }
-      } else {
-        let flag = Martletpb.SafeguardFlag(name: name, value: value)
-        restarts += others.map { .restart("Restart \($0.label) with \(flag.argument).") }
-      }
+      steps.append(settingStep("Give all members the \(name) of \(model.label):", name, value))
+      restarts += others.filter { !$0.follows(name) }.flatMap { removal(name, $0) }
     }
     return Problem(code, .warning, summary, cause: cause.joined(separator: ", "), steps + restarts)
   }

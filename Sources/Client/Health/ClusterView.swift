@@ -57,7 +57,11 @@ package struct EndpointResult: Sendable {
 /// A cluster as one of its members, the observer, sees it.
 package struct ClusterView: Sendable {
   /// The server that the observer runs. Only `martlet` reports on its peers.
-  package enum Server: Sendable { case martlet, earlierMartlet, etcd }
+  package enum Server: Sendable {
+    case martlet, etcd
+    /// Martlet behind a proxy that forwards only etcd's API.
+    case proxiedMartlet
+  }
 
   package var server = Server.martlet
   package var clusterID: UInt64 = 0
@@ -73,14 +77,13 @@ package struct ClusterView: Sendable {
   /// Whether the observer has just served a linearizable read.
   package var isQuorumConfirmed = false
 
-  /// The log index that the voters of unknown readiness must have applied.
-  var dueIndex: UInt64 = 0
-
   /// The settings that are set.
   var settings: [Martletpb.Setting] = []
   var isBackupPaused = false
+  /// See `ClusterReportResponse.awaits_successor`.
+  var awaitsSuccessor: Bool = false
 
-  /// Nil unless the cluster is managed, and at feature level 7.
+  /// Nil unless the cluster is managed.
   package var authorities: Martletpb.AuthorityReport?
 
   /// The limits and their use, according to the observer's metrics.

@@ -7,8 +7,8 @@ struct HealthMetrics: Equatable {
   private(set) var isRepairing = false
   private(set) var isStandby = false
   private(set) var quotaBytes: Int64 = 0
-  /// The server and the peers that it is connected to; nil when it does not tell.
-  private(set) var connectedMembers: Set<UInt64>?
+  /// The server and the peers that it is connected to. There is no series for a peer that it has never reached.
+  private(set) var connectedMembers: Set<UInt64> = []
 
   /// By their labels, such as `limit="prefix:/a/",resource="keys"`.
   private var limitUses: [String: LimitStatus] = [:]
@@ -18,8 +18,6 @@ struct HealthMetrics: Equatable {
   /// Nil when the page is not a member's, but for example a proxy's.
   init?(_ page: [UInt8]) {
     var isMember = false
-    var listsPeers = false
-    var connected: Set<UInt64> = []
     for line in String(decoding: page, as: UTF8.self).split(separator: "\n") {
       guard line.first != "#", let space = line.lastIndex(of: " "),
         let value = Double(line[space...].dropFirst())
@@ -34,10 +32,9 @@ struct HealthMetrics: Equatable {
       case "etcd_server_id":
         isMember = true
         memberID = Self.id("server_id", in: line)
-        if let memberID { connected.insert(memberID) }
+        if let memberID { connectedMembers.insert(memberID) }
       case "etcd_network_active_peers":
-        listsPeers = true
-        if value > 0, let id = Self.id("Remote", in: line) { connected.insert(id) }
+        if value > 0, let id = Self.id("Remote", in: line) { connectedMembers.insert(id) }
       case "martlet_limit_used", "martlet_limit_max":
         let labels = String(line[..<space].dropFirst(name.count))
         guard var limit = limitUses[labels] ?? LimitStatus(labels: labels) else { continue }
@@ -47,8 +44,6 @@ struct HealthMetrics: Equatable {
       }
     }
     guard isMember else { return nil }
-    // etcd has no series for a peer that it has never reached.
-    if listsPeers || !isMartlet { connectedMembers = connected }
   }
 
   private static func id(_ label: String, in line: Substring) -> UInt64? {

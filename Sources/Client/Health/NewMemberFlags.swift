@@ -5,7 +5,6 @@ package struct NewMemberFlags: Sendable {
   private var flags: [Martletpb.SafeguardFlag] = []
   /// The cluster's settings, which the new member gets without a flag.
   private var settings: [String: String] = [:]
-  private let hasSettings: Bool
 
   /// `martlet join` derives these.
   private static let derived: Set<String> = [
@@ -14,7 +13,6 @@ package struct NewMemberFlags: Sendable {
 
   /// Takes every flag that any member has, and of several revocation lists the newest.
   package init(_ report: Martletpb.ClusterReportResponse?, isReadReplica: Bool) {
-    hasSettings = report?.featureLevel ?? 0 >= ClusterView.settingsFeatureLevel
     for setting in report?.settings ?? [] { settings[setting.name] = setting.value }
     if isReadReplica || report?.isBackupPaused == true { settings["backup-url"] = nil }
     for flag in (report?.members ?? []).flatMap(Self.flags) {
@@ -61,7 +59,7 @@ package struct NewMemberFlags: Sendable {
       lines.append("The new machine must be able to write \(Wording.list(paths)).")
     }
     let settable: [String] = flags.map(\.name).filter { $0 == "backup-url" || $0 == "audit-log" }
-    if hasSettings, !settable.isEmpty {
+    if !settable.isEmpty {
       lines.append(
         "With `martletctl setting set`, new members get \(Wording.list(settable)) without a flag."
       )

@@ -54,7 +54,7 @@ package enum ProblemCode: String, CaseIterable, Sendable {
   /// - Risk: It serves only serializable reads, which are stale. Stopping another member may halt writes.
   /// - Remedy: Wait. If it does not catch up, check its disk and network.
   case memberBehind = "member-behind"
-  /// A voter is starting or stopping, or did not complete a linearizable read within two seconds. If a release up to 0.6.0 reports on it, it did not apply the latest entries in that time.
+  /// A voter is starting or stopping, or did not complete a linearizable read within two seconds.
   /// - Risk: Stopping another member may halt writes.
   /// - Remedy: Wait with `martletctl status --wait`. If it persists, check the member's log, disk and network.
   case memberNotReady = "member-not-ready"
@@ -66,6 +66,10 @@ package enum ProblemCode: String, CaseIterable, Sendable {
   /// - Risk: The two groups cannot communicate, so at most one has a quorum.
   /// - Remedy: [Switch](migrating.md) the remaining members.
   case memberRunsEtcd = "member-runs-etcd"
+  /// The cluster runs a release before the previous one, or is held at a low feature level.
+  /// - Risk: A member that is upgraded to this release serves no clients.
+  /// - Remedy: Complete the [upgrade](upgrade.md) to the previous release, or stop all members and upgrade them together.
+  case upgradeBlocked = "upgrade-blocked"
   /// Two members run, but one cannot connect to the other's peer port.
   /// - Risk: A change of leader, or the end of the open connections, can cut one off.
   /// - Remedy: Check the network to the peer URL, and any relay on the way.
@@ -94,6 +98,10 @@ package enum ProblemCode: String, CaseIterable, Sendable {
   /// - Risk: The member takes no part in the cluster.
   /// - Remedy: Accept the [move](addresses.md), or stop the copy.
   case copyWaiting = "copy-waiting"
+  /// Two voters are left after the removal of a member, and its successor does not vote yet.
+  /// - Risk: Stopping either voter stops writes.
+  /// - Remedy: Let the successor join, and promote it if it is a learner. To keep two members, revoke its token or remove it.
+  case replacementIncomplete = "replacement-incomplete"
   /// The cluster has two voters.
   /// - Risk: The failure of either stops writes.
   /// - Remedy: Add a third.
@@ -110,7 +118,7 @@ package enum ProblemCode: String, CaseIterable, Sendable {
   /// - Risk: Features of the newer release may be unavailable.
   /// - Remedy: Finish the [upgrade](upgrade.md).
   case versionsDiffer = "versions-differ"
-  /// The server, such as etcd, reports only on itself, or is of an earlier release than the members that it describes.
+  /// The server, such as etcd, reports only on itself.
   /// - Risk: Problems of the other members are not shown.
   /// - Remedy: List all members in `--endpoints`.
   case membersNotExamined = "members-not-examined"
@@ -238,6 +246,10 @@ package enum ProblemCode: String, CaseIterable, Sendable {
   /// - Risk: Clients, peers or data are less protected at that member.
   /// - Remedy: Restart it with the flag.
   case safeguardMissing = "safeguard-missing"
+  /// The members have different values of `--experimental-enable-v2v3`.
+  /// - Risk: v2 clients read and write different keys, depending on their endpoint.
+  /// - Remedy: Restart the members with the same value.
+  case v2PrefixesDiffer = "v2-prefixes-differ"
   /// A member has another revocation list than the newest.
   /// - Risk: It may accept revoked certificates.
   /// - Remedy: Copy the newest list to it.
@@ -305,10 +317,6 @@ package enum ProblemCode: String, CaseIterable, Sendable {
   /// - Risk: Nothing is backed up while it leads.
   /// - Remedy: Use the setting `backup-url`.
   case backupNotConfigured = "backup-not-configured"
-  /// The cluster's feature level is too low for a backup.
-  /// - Risk: There is no backup.
-  /// - Remedy: Upgrade all members, and remove `--max-feature-level`.
-  case backupNotBegun = "backup-not-begun"
   /// The cluster was restored, recovered or promoted, and does not write into its original's backup.
   /// - Risk: New changes are not backed up.
   /// - Remedy: Set `backup-url` again, or set another one for a copy.
@@ -345,6 +353,10 @@ package enum ProblemCode: String, CaseIterable, Sendable {
   /// - Risk: A restore may need a key that you no longer have.
   /// - Remedy: Put the current key into the file, and keep the earlier one.
   case backupKeyOutdated = "backup-key-outdated"
+  /// The backup's key was replaced during a restart, so the members do not know the one that earlier points need.
+  /// - Risk: The current key restores only the points since then.
+  /// - Remedy: Restart the leader once with both keys in `--backup-key-file`, the current one first.
+  case backupKeyLost = "backup-key-lost"
   /// A member or a standby cannot renew the credentials of its role.
   /// - Risk: The target rejects it when they expire.
   /// - Remedy: Check the role, and the service that issues its credentials.
@@ -363,7 +375,7 @@ package enum ProblemCode: String, CaseIterable, Sendable {
   case backupUnverified = "backup-unverified"
   /// The leader does not verify the backup.
   /// - Risk: Damage stays unnoticed until a restore.
-  /// - Remedy: Set `backup-verify-interval`, or upgrade the leader.
+  /// - Remedy: Set `backup-verify-interval`.
   case backupVerificationOff = "backup-verification-off"
   /// The leader has read the backup, but lacks the space or memory to rebuild a store from it.
   /// - Risk: The verification is incomplete.

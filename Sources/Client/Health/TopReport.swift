@@ -187,11 +187,11 @@ extension Martletpb.MissingMember {
 }
 
 extension ClientError {
-  /// An explanation if a call of the Load service has failed because of the server's version or the user's roles.
+  /// An explanation if a call of the Load service has failed because the server lacks it, or because of the user's roles.
   package var loadReportAdvice: String? {
     if code == .permissionDenied { return "load reports require the root role" }
     guard grpcStatus == Int(RPCCode.unimplemented.rawValue) else { return nil }
-    return "the endpoint does not report load: it is etcd, or Martlet 0.2.0 or older"
+    return "the endpoint does not report load: it is etcd, or etcd's proxy"
   }
 }
 

@@ -9,9 +9,13 @@ extension Connection {
   func forEachEvent(
     _ range: KeyRange,
     _ revisions: ClosedRange<Int64>,
+    includesPrevious: Bool = false,
     _ body: (WatchEvent) async throws -> Void
   ) async throws {
-    let watch = try await client.watch(range, WatchOptions(startRevision: revisions.lowerBound))
+    let watch = try await client.watch(
+      range,
+      WatchOptions(startRevision: revisions.lowerBound, includesPrevious: includesPrevious)
+    )
     let asking = Task {
       while !Task.isCancelled {
         await watch.requestProgress()
@@ -42,6 +46,7 @@ extension Connection {
   package func forEachChange(
     prefix: [UInt8],
     from first: Int64,
+    includesPrevious: Bool = false,
     _ body: (WatchEvent) async throws -> Void
   ) async throws -> Int64 {
     let probe = Etcdserverpb.RangeRequest.prefix(prefix).key
@@ -54,7 +59,11 @@ extension Connection {
       next = max(next, oldest)
       guard next <= last else { return oldest }
       do {
-        try await forEachEvent(prefix.isEmpty ? .all : .prefix(prefix), next...last) { event in
+        try await forEachEvent(
+          prefix.isEmpty ? .all : .prefix(prefix),
+          next...last,
+          includesPrevious: includesPrevious
+        ) { event in
           next = event.revision + 1
           try await body(event)
         }

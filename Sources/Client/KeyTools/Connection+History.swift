@@ -5,7 +5,7 @@ import MartletRPC
 
 /// Why a time cannot be converted to a revision.
 package enum RevisionTimeError: Error, CustomStringConvertible {
-  /// The server is etcd, or a release of Martlet without the History service.
+  /// The server is etcd, which has no History service.
   case unsupported
   /// `earliest` is `.unknown` when no revision has a time.
   case beforeHistory(Timestamp, earliest: Timestamp)
@@ -15,8 +15,7 @@ package enum RevisionTimeError: Error, CustomStringConvertible {
   package var description: String {
     switch self {
     case .unsupported:
-      "the server does not record the times of revisions, which requires Martlet 0.3.0 or later; "
-        + "specify a revision instead"
+      "the server does not record the times of revisions, which requires Martlet; specify a revision instead"
     case .beforeHistory(let time, .unknown):
       "the history does not reach back to \(time): no revision that the store keeps has a time"
     case .beforeHistory(let time, let earliest):
@@ -38,7 +37,7 @@ extension Connection {
   package func revision(at time: Timestamp, isSerializable: Bool = false) async throws -> Int64 {
     let found = try await lookUp(time, isSerializable: isSerializable)
     guard found.revision < found.header?.revision ?? 0 else { return found.revision }
-    // A server whose own clock is ahead cannot know that, and earlier releases do not check.
+    // A server whose own clock is ahead cannot know that.
     let soon = Timestamp(milliseconds: Timestamp.now.milliseconds + Self.skewMillisecondsMax)
     let latest: Martletpb.RevisionAtResponse
     do {

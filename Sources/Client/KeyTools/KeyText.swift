@@ -1,3 +1,5 @@
+import MartletBase
+
 /// Keys and values within a line of text, where they must not break the line or change how a terminal
 /// works.
 package enum KeyText {
@@ -9,7 +11,7 @@ package enum KeyText {
 
   /// Hexadecimal escapes for all bytes.
   package static func hex(_ bytes: [UInt8]) -> [UInt8] {
-    Array(bytes.map { "\\x\(hex(UInt32($0), 2))" }.joined().utf8)
+    Array(bytes.map { "\\x\(Hex.encode($0))" }.joined().utf8)
   }
 
   /// Whether `line` leaves the bytes as they are.
@@ -36,7 +38,7 @@ package enum KeyText {
     var index = 0
     while index < bytes.count {
       guard let (scalar, length) = scalar(bytes, at: index) else {
-        result += "\\x\(hex(UInt32(bytes[index]), 2))"
+        result += "\\x\(Hex.encode(bytes[index]))"
         index += 1
         continue
       }
@@ -54,9 +56,9 @@ package enum KeyText {
   private static func escaped(_ scalar: Unicode.Scalar) -> String {
     if let escape = escapes[scalar] { return escape }
     if isPrintable(scalar) { return String(Character(scalar)) }
-    if scalar.value < 0x80 { return "\\x\(hex(scalar.value, 2))" }
+    if scalar.value < 0x80 { return "\\x\(Hex.encode(UInt8(scalar.value)))" }
     return scalar.value < 0x10000
-      ? "\\u\(hex(scalar.value, 4))" : "\\U\(hex(scalar.value, 8))"
+      ? "\\u\(Hex.encode(UInt16(scalar.value)))" : "\\U\(Hex.encode(scalar.value))"
   }
 
   private static func isPrintable(_ scalar: Unicode.Scalar) -> Bool {
@@ -79,10 +81,5 @@ package enum KeyText {
       let scalar = text.unicodeScalars.first, text.unicodeScalars.count == 1
     else { return nil }
     return (scalar, length)
-  }
-
-  private static func hex(_ value: UInt32, _ width: Int) -> String {
-    let digits = String(value, radix: 16)
-    return String(repeating: "0", count: max(0, width - digits.count)) + digits
   }
 }

@@ -47,6 +47,8 @@ package struct KeyUsage: Sendable {
   /// The entry of the last key. Keys come in order, so it gets no more of them when another one has begun.
   package private(set) var current: Entry?
 
+  private static let historyEntriesMax: Int = 100_000
+
   package init(prefix: [UInt8], depth: Int, limit: Int) {
     self.prefix = prefix
     self.depth = max(1, depth)
@@ -72,6 +74,20 @@ package struct KeyUsage: Sendable {
       try progress(total.keys, count)
     }
     finish()
+  }
+
+  /// The entry whose deleted and overwritten values take the most, with their size. It reads the whole history.
+  package func largestHistory(_ connection: Connection) async throws -> (name: [UInt8], bytes: Int)?
+  {
+    var sums: [[UInt8]: Int] = [:]
+    _ = try await connection.forEachChange(prefix: prefix, from: 1, includesPrevious: true) {
+      event in
+      guard let old = event.previous else { return }
+      let name: [UInt8] = old.key.withUnsafeBytes { entry(of: $0).name }
+      guard sums.count < Self.historyEntriesMax || sums[name] != nil else { return }
+      sums[name, default: 0] += old.key.count + old.value.count
+    }
+    return sums.max { $0.value < $1.value }.map { ($0.key, $0.value) }
   }
 
   /// The versions that keys had at the oldest revision, for those of which it is not clear otherwise how many

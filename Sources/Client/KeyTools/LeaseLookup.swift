@@ -36,3 +36,11 @@ package struct LeaseLookup {
     try await status(of: lease)?.timeLeft.components.seconds ?? 0
   }
 }
+
+extension [UInt8] {
+  /// Whether this key belongs to a lock or an election. etcd and its clients name such a key after its lease.
+  func isContender(with lease: Int64) -> Bool {
+    let name: ArraySlice<UInt8> = split(separator: UInt8(ascii: "/")).last ?? []
+    return lease != 0 && Int64(String(decoding: name, as: UTF8.self), radix: 16) == lease
+  }
+}

@@ -43,10 +43,13 @@ package struct MirrorWriter {
     self.destination = destination
     self.operationsMax = operationsMax
     self.onFence = onFence
-    for key in [Self.fenceName, prefix + Self.fenceName] where fence == nil {
+    for key in Self.fenceKeys(prefix: prefix) where fence == nil {
       fence = try await permittedFence(at: key)
     }
   }
+
+  /// The keys that a mirror with this prefix at the destination may have created as its fence.
+  static func fenceKeys(prefix: [UInt8]) -> [[UInt8]] { [fenceName, prefix + fenceName] }
 
   /// Tests the permissions with a transaction whose condition never holds.
   private func permittedFence(at key: [UInt8]) async throws(ClientError) -> Fence? {

@@ -40,11 +40,15 @@ struct StepWriter {
 
   /// The most operations and bytes of one transaction. Servers allow at least this much unless they are
   /// configured otherwise; then the writer tries less.
-  private var operationsMax = 128
-  private static let bytesMax = 1 << 20
+  private var operationsMax = StepWriter.defaultOperationsMax
+  static let defaultOperationsMax: Int = 128
+  static let bytesMax = 1 << 20
+  /// Whether the steps of a transaction fail together. It is then split only if it is too large.
+  private let keepsTogether: Bool
 
-  init(_ connection: Connection) {
+  init(_ connection: Connection, keepsTogether: Bool = false) {
     self.connection = connection.waitingForRate
+    self.keepsTogether = keepsTogether
   }
 
   /// Carries out the steps in their order. Returns those whose conditions did not hold. Throws
@@ -86,15 +90,19 @@ struct StepWriter {
         doneCount += steps.count
         return []
       }
-      if steps.count == 1 { return Array(steps) }
+      if steps.count == 1 || keepsTogether { return Array(steps) }
     } catch {
       guard error.outcome == .refused || error.isTooLarge else { throw error }
       // The key has expired with its lease.
-      if steps.count == 1, error.code == .leaseNotFound { return Array(steps) }
+      if steps.count == 1 || keepsTogether, error.code == .leaseNotFound { return Array(steps) }
       if steps.count == 1, let step = steps.first {
         throw RejectedWrite(key: step.key, bytes: step.contentBytes, error: error)
       }
-      if error.code == .tooManyOperations { operationsMax = max(1, operationsMax / 2) }
+      if error.code == .tooManyOperations {
+        operationsMax = max(1, operationsMax / 2)
+      } else if keepsTogether, !error.isTooLarge {
+        throw error
+      }
     }
     let middle = steps.startIndex + steps.count / 2
     return try await commit(steps[..<middle]) + (try await commit(steps[middle...]))

@@ -110,7 +110,6 @@ persistence:
 persistentVolumeClaimRetentionPolicy:
   enabled: false
   whenDeleted: Retain
-  # With Delete, scaling to 0 deletes all data.
   whenScaled: Retain
 
 # Default: requests of 100m CPU and 128Mi memory, and no limits.

@@ -34,6 +34,9 @@ extension MartletBench {
     @Option(help: "Total number of calls.")
     var total = 10_000
 
+    @Flag(help: "Keep waiting for a member that stalls, instead of failing its writes in flight.")
+    var patient: Bool = false
+
     @Flag(help: "Print the report as one line of JSON.")
     var json = false
 
@@ -47,7 +50,11 @@ extension MartletBench {
     }
 
     func run() async throws {
-      let client = try Client(endpoints: endpoints.split(separator: ",").map(String.init))
+      var configuration = ClientConfiguration(
+        endpoints: endpoints.split(separator: ",").map(String.init)
+      )
+      if patient { configuration.stallTimeout = nil }
+      let client = try Client(configuration)
       let result = try await LibraryLoad(client, self).run()
       await client.close()
       print(json ? result.json : result.text)

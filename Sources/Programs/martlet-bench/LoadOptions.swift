@@ -1,8 +1,8 @@
 import ArgumentParser
-import MartletBase
 import MartletClient
 import MartletRPC
 import MartletTLS
+import MartletURLs
 
 /// The options that all loads have.
 struct LoadOptions: ParsableArguments {
@@ -49,12 +49,11 @@ struct LoadOptions: ParsableArguments {
 
   static func addresses(_ endpoints: String) throws -> [RPCAddress] {
     try endpoints.split(separator: ",").map { endpoint in
-      let scheme = ["http://", "https://"].first { endpoint.hasPrefix($0) } ?? ""
-      let text = endpoint.dropFirst(scheme.count)
-      guard let address = HostAndPort(text), let port = address.portNumber, port > 0,
-        !address.host.isEmpty
+      guard let url = URLParts(endpoint: String(endpoint)), url.isHTTP, !url.host.isEmpty,
+        !url.hasPath,
+        let port = url.port, port > 0
       else { throw ValidationError("invalid endpoint: \(endpoint)") }
-      return .host(String(address.host), port: Int(port))
+      return .host(url.host, port: port)
     }
   }
 }
@@ -75,7 +74,9 @@ struct TLSOptions: ParsableArguments {
   var insecureSkipTlsVerify = false
 
   private func encrypts(_ endpoints: String) -> Bool {
-    let isSecure = endpoints.split(separator: ",").contains { $0.hasPrefix("https://") }
+    let isSecure = endpoints.split(separator: ",").contains {
+      $0.lowercased().hasPrefix("https://")
+    }
     return isSecure || insecureSkipTlsVerify || !cacert.isEmpty || !cert.isEmpty
   }
 

@@ -11,6 +11,7 @@ struct Martletctl {
   static func main() async {
     martlet_report_crashes("martletctl", Release.martlet)
     signal(SIGPIPE, SIG_IGN)
+    _ = ChildProcess.inheritedDescriptors
     // The arguments are read as bytes, because they may contain invalid UTF-8.
     let words = ProcessArguments.map { RawText.text($0) }
     do {
@@ -28,6 +29,7 @@ struct Martletctl {
   /// Reads the arguments and runs the command.
   static func run(_ words: [String], environment: [String: String]) async throws {
     if await CompletionCommands.answer(words, environment: environment) { return }
+    if try await LockGuard.serve(words) { return }
     let parser = CommandLineParser(commands: CommandTable.all, globals: GlobalFlags.all)
     switch try parse(words, parser) {
     case .help(let command): Streams.print(Usage.text(of: command))

@@ -43,7 +43,7 @@ struct BackupURLOption: ParsableArguments {
       getenv($0).map { String(cString: $0) }
     }
     return try SignalHandler.interrupting(store) {
-      try body(BackupSource(location, in: store, keys: keys))
+      try body(BackupSource(location, in: store, keys: keys).withFormerKeys())
     }
   }
 }

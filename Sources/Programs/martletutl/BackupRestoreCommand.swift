@@ -13,16 +13,13 @@ struct BackupRestoreCommand: ParsableCommand {
     discussion: """
       Restores the keys, leases, users and roles as they were at --at or --rev, or at the end of the \
       backup. Restore the same point on each initial member of the new cluster, with its own --name. \
-      By default, the revision is raised by 1000000000 (or a multiple, if a history under the URL has got that \
-      far) and the history is marked compacted, so that Kubernetes and other watchers list their \
-      keys again; --bump-revision sets another amount, and implies --mark-compacted.
+      By default, the revision is raised beyond all that clients can have seen, and the history is \
+      marked compacted, so that Kubernetes and other watchers list their keys again. --bump-revision \
+      sets an amount instead, and implies --mark-compacted.
       """
   )
 
   @OptionGroup var backup: BackupOptions
-
-  @Flag(help: "Keep the revision and the history, instead of raising it and marking it compacted.")
-  var keepRevision = false
 
   @Option(
     help: ArgumentHelp(
@@ -37,12 +34,7 @@ struct BackupRestoreCommand: ParsableCommand {
   @OptionGroup var output: OutputOptions
 
   func validate() throws {
-    guard !keepRevision || (member.bumpRevision ?? 0 == 0 && !member.markCompacted) else {
-      throw BadArguments(
-        description: "--keep-revision cannot be used with --bump-revision or --mark-compacted"
-      )
-    }
-    guard keepRevision || member.bumpRevision != 0 else {
+    guard member.keepRevision || member.bumpRevision != 0 else {
       throw BadArguments(description: "--bump-revision must be above 0; or use --keep-revision")
     }
     guard snapshot == nil || !member.describesMember else {
@@ -64,7 +56,7 @@ struct BackupRestoreCommand: ParsableCommand {
       let restore = BackupRestore(
         from: source,
         until: limit,
-        bump: keepRevision ? .none : member.bumpRevision.map { .by($0) } ?? .automatic,
+        bump: member.keepRevision ? .none : member.bumpRevision.map { .by($0) } ?? .automatic,
         ProgressDisplay.report(beside: format)
       )
       guard let snapshot else { return try restoreDirectory(restore, plan, format) }
@@ -119,18 +111,12 @@ struct BackupRestoreCommand: ParsableCommand {
     backup.printWarnings(of: outcome.point)
     if let warning = outcome.credentialsWarning { Output.note("warning: \(warning)") }
     if outcome.point.isEncrypted, !isOutputEncrypted { Output.note("note: \(plainNote)") }
-    if let earlier = outcome.earlierIncrease {
-      Output.note(
-        "note: the revision was raised by \(outcome.increase), because another history has reached "
-          + "\(outcome.highestRevision). For a member of a cluster that was already restored from this "
-          + "point, use that cluster's amount, such as --bump-revision \(earlier)"
-      )
-    }
-    let revision = outcome.point.position.revision.rawValue + Int64(outcome.increase)
-    guard keepRevision || revision < outcome.highestRevision.rawValue else { return }
+    guard member.keepRevision || member.bumpRevision != nil else { return }
+    let revision = outcome.point.position.revision.rawValue + Int64(member.bumpRevision ?? 0)
+    guard member.keepRevision || revision < outcome.highestRevision.rawValue else { return }
     Output.note(
       "note: clients that have seen revisions above \(revision) would see different changes at those "
-        + "revisions; omit \(keepRevision ? "--keep-revision" : "--bump-revision") to prevent this"
+        + "revisions; omit \(member.keepRevision ? "--keep-revision" : "--bump-revision") to prevent this"
     )
   }
 }

@@ -34,7 +34,8 @@ struct DetachCommand: ParsableCommand {
     let copy = try QuorumRecovery(
       dataDirectory: from,
       logDirectory: fromWalDir,
-      keyring: plan.keyring
+      keyring: plan.keyring,
+      ProgressDisplay.report(beside: format)
     )
     // Installs the handlers, because files are created before the first progress report.
     try SignalHandler.check()

@@ -38,7 +38,10 @@ struct MemberOptions: ParsableArguments {
   @Flag(help: "Ignore snapshot integrity hash value (required if copied from data directory).")
   var skipHashCheck = false
 
-  @Option(help: "How much to increase the latest revision after restore.")
+  @Flag(help: "Keep the revision and the history, instead of raising it and marking it compacted.")
+  var keepRevision: Bool = false
+
+  @Option(help: "How much to increase the latest revision after restore, instead of the default.")
   var bumpRevision: UInt64?
 
   @Flag(
@@ -59,9 +62,17 @@ struct MemberOptions: ParsableArguments {
       || initialAdvertisePeerUrls != usual.advertisePeerURLs
   }
 
+  func validate() throws {
+    guard !keepRevision || (bumpRevision ?? 0 == 0 && !markCompacted) else {
+      throw BadArguments(
+        description: "--keep-revision cannot be used with --bump-revision or --mark-compacted"
+      )
+    }
+  }
+
   /// The rule of etcdutl, for the commands that restore a snapshot.
   func checkBump() throws {
-    guard (plan.bumpsRevisionBy > 0) == markCompacted else {
+    guard (bumpRevision ?? 0 > 0) == markCompacted else {
       throw BadArguments(description: "--mark-compacted required if --bump-revision > 0")
     }
   }
@@ -74,13 +85,15 @@ struct MemberOptions: ParsableArguments {
     plan.initialClusterToken = initialClusterToken
     plan.advertisePeerURLs = initialAdvertisePeerUrls
     plan.skipsHashCheck = skipHashCheck
+    // For etcdutl, 0 is the default.
     plan.bumpsRevisionBy = bumpRevision ?? 0
-    plan.marksCompacted = markCompacted
+    plan.marksCompacted = plan.bumpsRevisionBy > 0
+    plan.raisesRevision = !keepRevision && !plan.marksCompacted
     return plan
   }
 
   /// Makes the data directory from a snapshot, and prints what is in it.
-  func restore(_ file: String, _ verb: String, _ format: WriteOutFormat) throws {
+  func restore(_ file: String, _ format: WriteOutFormat) throws {
     var plan = plan
     plan.keyring = try key.keyring()
     // Installs the handlers, because the restore creates files before its first progress report.
@@ -91,13 +104,7 @@ struct MemberOptions: ParsableArguments {
       keepsMembers: keepMembers,
       ProgressDisplay.report(beside: format)
     )
-    print(summary, "\(verb) \(file)", as: format)
-    if plan.bumpsRevisionBy == 0 {
-      Output.note(
-        "note: clients that have seen revisions above \(summary.revision) would see different changes "
-          + "at those revisions; use --bump-revision with --mark-compacted to prevent this"
-      )
-    }
+    print(summary, "restored \(file)", as: format)
   }
 
   /// `action` begins the simple format, and `extra` ends the others.
@@ -109,11 +116,13 @@ struct MemberOptions: ParsableArguments {
   ) {
     let compacted = summary.compacted >= 0 ? ", compacted \(summary.compacted)" : ""
     let stored = summary.revisionCount.map { ", \($0) stored revisions" } ?? ""
+    let raise: String =
+      plan.raisesRevision ? "\nits first start raises the revision, and compacts the history" : ""
     let text = """
       \(action) to \(plan.dataDirectory): revision \(summary.revision)\(compacted)\(stored), \
       \(summary.leaseCount) leases, \(summary.userCount) users, \(summary.roleCount) roles, \
       authentication \(summary.isAuthEnabled ? "on" : "off")
-      member \(summary.memberID) (\(name)) of cluster \(summary.clusterID)
+      member \(summary.memberID) (\(name)) of cluster \(summary.clusterID)\(raise)
       """
     let figures: [Figure?] = [
       Figure("revision", "Revision", "revision", summary.revision),
@@ -130,6 +139,5 @@ struct MemberOptions: ParsableArguments {
     if summary.alarmCount > 0 {
       Output.note("note: \(summary.alarmCount) alarms of the old cluster were not restored")
     }
-
   }
 }

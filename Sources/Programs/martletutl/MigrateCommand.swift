@@ -9,10 +9,7 @@ struct MigrateCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "migrate",
     abstract: "Migrate from etcd to Martlet, and back.",
-    discussion: "`import` and `export` are older names for `snapshot restore` and `snapshot save`.",
-    subcommands: [
-      Rehearse.self, TakeOver.self, Revert.self, ReturnCommand.self, Import.self, Export.self,
-    ]
+    subcommands: [Rehearse.self, TakeOver.self, Revert.self, ReturnCommand.self]
   )
 
   struct Rehearse: ParsableCommand {
@@ -127,38 +124,5 @@ struct MigrateCommand: ParsableCommand {
         print("the keys of the v2 API are imported when the cluster starts")
       }
     }
-  }
-
-  struct Import: ParsableCommand {
-    static let configuration = CommandConfiguration(
-      abstract: "Same as `snapshot restore <snapshot>`."
-    )
-
-    @Option(help: "The snapshot file, as written by `etcdctl snapshot save`.")
-    var snapshot: String
-
-    @OptionGroup var member: MemberOptions
-    @OptionGroup var output: OutputOptions
-
-    func validate() throws { try member.checkBump() }
-
-    func run() throws {
-      try member.restore(snapshot, "imported", output.format())
-    }
-  }
-
-  struct Export: ParsableCommand {
-    static let configuration = CommandConfiguration(
-      abstract: "Same as `snapshot save <output>`."
-    )
-
-    @OptionGroup var source: SourceOptions
-
-    @Option(help: "The file to write. It must not exist.")
-    var output: String
-
-    @OptionGroup var format: OutputOptions
-
-    func run() throws { try source.save(to: output, "exported", format.format()) }
   }
 }

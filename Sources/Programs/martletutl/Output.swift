@@ -1,5 +1,6 @@
 import ArgumentParser
 import Glibc
+import MartletBase
 import MartletFiles
 import MartletJSON
 import MartletTerminal
@@ -121,23 +122,8 @@ enum Output {
 
   /// Prints a table in the layout of Go's tablewriter, with centred titles and right-aligned cells.
   private static func printTable(_ figures: [Figure]) {
-    let widths = figures.map { max($0.title.count, $0.shown.count) }
-    let line = "+" + widths.map { String(repeating: "-", count: $0 + 2) + "+" }.joined()
-    let titles = zip(figures, widths).map { figure, width in
-      let left = (width - figure.title.count) / 2
-      let right = width - figure.title.count - left
-      return spaces(left) + figure.title.uppercased() + spaces(right)
-    }
-    let cells = zip(figures, widths).map { spaces($1 - $0.shown.count) + $0.shown }
-    Swift.print(line)
-    Swift.print("| \(titles.joined(separator: " | ")) |")
-    Swift.print(line)
-    printLine("| \(cells.joined(separator: " | ")) |")
-    Swift.print(line)
-  }
-
-  private static func spaces(_ count: Int) -> String {
-    String(repeating: " ", count: max(count, 0))
+    let headings: [String] = figures.map { $0.title.uppercased() }
+    Columns.framed(headings: headings, rows: [figures.map(\.shown)]).forEach(printLine)
   }
 
   /// Writes bytes to standard output, without a buffer.

@@ -1,6 +1,10 @@
 import ArgumentParser
 import Glibc
+import MartletBase
+import MartletMembership
 import MartletOfflineTools
+import MartletPeer
+import MartletStartRules
 import MartletTerminal
 
 struct RecoverCommand: ParsableCommand {
@@ -9,8 +13,9 @@ struct RecoverCommand: ParsableCommand {
     abstract:
       "Turn a stopped member into a cluster of one, after its cluster has lost quorum for good.",
     discussion: """
-      Shows what may be lost and asks for confirmation. Afterwards, start the member with its usual \
-      command, and add new members. To compare several survivors, run it on each with --dry-run.
+      Refuses while the other members have a quorum. Otherwise shows what may be lost and asks for \
+      confirmation. Afterwards, start the member with its usual command, and add new members. To \
+      compare several survivors, run it on each with --dry-run.
       """
   )
 
@@ -26,6 +31,14 @@ struct RecoverCommand: ParsableCommand {
   @Flag(help: "Verify the data and show the plan, without changing anything.")
   var dryRun = false
 
+  @Flag(
+    help: "Keep the revision and the history, although lost writes may have had later revisions."
+  )
+  var keepRevision: Bool = false
+
+  @Flag(help: "Do not ask the other members whether they still have a quorum.")
+  var skipPeerCheck: Bool = false
+
   @OptionGroup var key: KeyOptions
   @OptionGroup var output: OutputOptions
 
@@ -38,17 +51,20 @@ struct RecoverCommand: ParsableCommand {
     let recovery = try QuorumRecovery(
       dataDirectory: dataDir,
       logDirectory: walDir,
-      keyring: key.keyring()
+      keyring: key.keyring(),
+      ProgressDisplay.report(beside: format)
     )
+    SignalHandler.end()
     let plan = recovery.plan
     var text = "\(plan.survivor.title) is the only member of its cluster already; nothing to do."
     if plan.isNeeded {
-      Output.note(Self.summary(plan) + "\n\n" + Self.risks(plan) + "\n")
+      if !skipPeerCheck { try Self.checkIsNotRunning(plan) }
+      Output.note(Self.summary(plan) + "\n\n" + risks(plan) + "\n")
       text = "\(plan.survivor.title) can be recovered; nothing was changed."
     }
     if plan.isNeeded, !dryRun {
       if !yes { try confirm() }
-      try recovery.run()
+      try recovery.run(keepsRevision: keepRevision)
       text =
         "\(plan.survivor.title) is now a cluster of one. Start it with its usual command, then add "
         + "members with `martletctl member invite` or `member add`."
@@ -61,6 +77,33 @@ struct RecoverCommand: ParsableCommand {
       Figure("last index", "Last index", "lastIndex", plan.lastIndex),
     ]
     Output.print(figures, as: format, simple: text)
+  }
+
+  private static func checkIsNotRunning(_ plan: QuorumRecovery.Plan) throws {
+    guard let replaced = plan.replaced else { return }
+    let search: MemberSearch = try waitFor {
+      await MemberSearch(for: replaced.voters, except: plan.survivor.peerURLs)
+    }
+    let succession = Succession(of: plan.survivorID, replacing: replaced, removesOthers: true)
+    let reports: [Succession.Report] = search.states.map { Succession.Report($0) }
+    if let running = succession.predecessor(reports, locked: search.locked) {
+      throw Declined(
+        description:
+          "nothing was changed: \(running), and may have writes that this member lacks. To return to it, start "
+          + "this member as usual. To replace it, stop all of its members first"
+      )
+    }
+    let ahead: [Member] = succession.survivors(
+      beyond: LogIndex(plan.lastIndex),
+      reports,
+      locked: search.locked
+    )
+    guard !ahead.isEmpty else { return }
+    throw Declined(
+      description:
+        "nothing was changed: this member may be behind \(Succession.names(of: ahead)). Stop all survivors, compare "
+        + "them with --dry-run, and recover the one that is furthest ahead"
+    )
   }
 
   private func confirm() throws(Declined) {
@@ -92,12 +135,17 @@ struct RecoverCommand: ParsableCommand {
     return lines.joined(separator: "\n")
   }
 
-  private static func risks(_ plan: QuorumRecovery.Plan) -> String {
+  private func risks(_ plan: QuorumRecovery.Plan) -> String {
     var risks = [
       "Writes that reached only the other members will be lost, even if they were acknowledged.",
       "Another survivor may be further ahead. Recover only the one with the highest term, and among "
         + "those the highest index.",
     ]
+    if plan.mayLoseWrites, !keepRevision {
+      risks.append(
+        "The next start raises the revision and compacts the history, so that clients read their keys again."
+      )
+    }
     if plan.uncommittedCount > 0 {
       risks.append(
         "The uncommitted entries will take effect, although their clients may have seen an error."

@@ -1,12 +1,10 @@
 import ArgumentParser
-import Dispatch
 import MartletBase
 import MartletClient
 import MartletEnvironment
 import MartletEtcdFiles
 import MartletOfflineTools
 import MartletProto
-import Synchronization
 
 extension ReturnCommand {
   struct Verify: ParsableCommand {
@@ -20,18 +18,7 @@ extension ReturnCommand {
     @OptionGroup var folder: Folder
 
     func run() throws {
-      let done = DispatchSemaphore(value: 0)
-      let result = Mutex<Result<Void, any Error>>(.success(()))
-      Task { [directory = folder.directory] in
-        do {
-          try await Self.verify(directory)
-        } catch {
-          result.withLock { $0 = .failure(error) }
-        }
-        done.signal()
-      }
-      done.wait()
-      try result.withLock { $0 }.get()
+      try waitFor { [directory = folder.directory] in try await Self.verify(directory) }
     }
 
     private static func verify(_ directory: String) async throws {

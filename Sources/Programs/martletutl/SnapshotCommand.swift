@@ -18,7 +18,7 @@ struct SnapshotCommand: ParsableCommand {
         The snapshot has the same format as one from `etcdctl snapshot save`, so etcd can restore it \
         too. It includes the member's whole log, for which a temporary copy of the store may be \
         made next to the file. In a cluster, only the newest log has every acknowledged write. \
-        With --snapshot, a snapshot from an earlier Martlet release is converted to etcd's format. \
+        With --snapshot, a snapshot in Martlet's own format is converted to etcd's. \
         A snapshot is never encrypted.
         """
     )
@@ -27,9 +27,14 @@ struct SnapshotCommand: ParsableCommand {
     @OptionGroup var source: SourceOptions
     @OptionGroup var output: OutputOptions
 
-    func validate() throws { try file.check(for: "snapshot save") }
+    func validate() throws {
+      try file.check(for: "snapshot save")
+      guard file.path != "-" else {
+        throw BadArguments(description: "snapshot save needs a file, and cannot write to a pipe")
+      }
+    }
 
-    func run() throws { try source.save(to: file.path, "saved", output.format()) }
+    func run() throws { try source.save(to: file.path, output.format()) }
   }
 
   struct Status: ParsableCommand {
@@ -76,11 +81,11 @@ struct SnapshotCommand: ParsableCommand {
       abstract: "Restore a snapshot to a new data directory.",
       usage: "martletutl snapshot restore <filename> [<options>]",
       discussion: """
-        Restores all keys with their history, leases, users, roles and the authentication setting. \
+        Restores all keys, leases, users, roles and the authentication setting. \
         Restore the same file on each initial member of the new cluster, with its own --name. The \
         directory must be empty or not exist; the data appears in it only when it is complete. The \
-        latest revision is preserved unless --bump-revision increases it, in which case all members \
-        must use the same value.
+        first start raises the revision and compacts the history, so that watchers list \
+        their keys again. With --bump-revision or --keep-revision, give all members the same flags.
         """
     )
 
@@ -94,7 +99,7 @@ struct SnapshotCommand: ParsableCommand {
     }
 
     func run() throws {
-      try member.restore(file.path, "restored", output.format())
+      try member.restore(file.path, output.format())
     }
   }
 }

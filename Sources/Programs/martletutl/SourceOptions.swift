@@ -36,7 +36,7 @@ struct SourceOptions: ParsableArguments {
   }
 
   /// Writes the store to a snapshot, and prints what is in it.
-  func save(to path: String, _ verb: String, _ format: WriteOutFormat) throws {
+  func save(to path: String, _ format: WriteOutFormat) throws {
     let store = try open(beside: format)
     let summary = try EtcdExport.run(store, to: path, ProgressDisplay.report(beside: format))
     let end: [Figure] =
@@ -46,7 +46,7 @@ struct SourceOptions: ParsableArguments {
           Figure("last index", "LastIndex", "lastIndex", Int64(clamping: $0.index)),
         ]
       } ?? []
-    summary.print("\(verb) to \(path)", end, as: format)
+    summary.print("saved to \(path)", end, as: format)
     if let (term, index) = summary.logEnd, !summary.otherVoters.isEmpty {
       let names: String = ControlCharacters.escaped(summary.otherVoters.joined(separator: ", "))
       Output.note(

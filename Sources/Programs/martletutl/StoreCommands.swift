@@ -18,7 +18,11 @@ struct DefragCommand: ParsableCommand {
 
   func run() throws {
     let format = try output.format()
-    let done = try OfflineDefragmentation(dataDirectory: dataDir, keyring: key.keyring())
+    let done = try OfflineDefragmentation(
+      dataDirectory: dataDir,
+      keyring: key.keyring(),
+      ProgressDisplay.report(beside: format)
+    )
     let figures = [
       Figure("before", "Bytes before", "bytesBefore", done.bytesBefore),
       Figure("after", "Bytes after", "bytesAfter", done.bytesAfter),

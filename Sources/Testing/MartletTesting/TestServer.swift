@@ -22,7 +22,6 @@ public nonisolated(nonsending) func withTestServer<Value>(
 ) async throws -> Value {
   let server = try await TestServer(external: external)
   do {
-    try await server.waitForFeatures()
     let value = try await body(server)
     await server.stop()
     return value
@@ -118,12 +117,6 @@ public final class TestServer: Sendable {
   /// takes effect nevertheless. Test both.
   public func makeNextWriteUnknown(isApplied: Bool) {
     faults.loseNextWrite(isApplied: isApplied)
-  }
-
-  /// A new member raises its feature level just after it begins to serve. Earlier writes would have no times.
-  fileprivate func waitForFeatures() async throws {
-    guard member != nil else { return }
-    try await waitUntil { try await admin.cluster.report().featureLevel > 1 }
   }
 
   fileprivate func stop() async {

@@ -9,7 +9,6 @@ import Testing
 
   private func assess(_ change: (inout ClusterView) -> Void) -> Assessment {
     var view = ClusterView("a", "b", "c")
-    view.featureLevel = 5
     for index in view.members.indices { view.members[index].report?.backup = .init(url: Self.url) }
     view.members[0].report?.backup = .init(url: Self.url, isUploading: true, latest: Self.position)
     view.members[0].report?.backup?.verification = .init(
@@ -30,7 +29,7 @@ import Testing
     #expect(assessment.health == .healthy)
     let lines = [
       "written up to revision 42 (2027-01-15T08:00:00.000Z), uploaded by a",
-      "restorable to revision 40 (2027-01-15T08:00:00.000Z), verified 5 seconds ago",
+      "restorable; last verified 5 seconds ago, at revision 40 (2027-01-15T08:00:00.000Z)",
     ]
     #expect(lines.allSatisfy { assessment.text().contains($0) })
     #expect(!Assessment(ClusterView("a")).text().contains("Backup"))
@@ -47,16 +46,14 @@ import Testing
   }
 
   @Test func aLeaderThatHasNotReadTheTargetDoesNotVouchForIt() {
-    func problems(lagMilliseconds: Int64, level: UInt64) -> [String] {
+    func problems(lagMilliseconds: Int64) -> [String] {
       summaries {
-        $0.featureLevel = level
         $0.members[0].report?.backup?.latest = nil
         $0.members[0].report?.backup?.lagMilliseconds = lagMilliseconds
       }
     }
-    #expect(problems(lagMilliseconds: 2000, level: 7) == ["the backup has no known restore point"])
-    #expect(problems(lagMilliseconds: 1999, level: 7).isEmpty)
-    #expect(problems(lagMilliseconds: 9000, level: 6).isEmpty)
+    #expect(problems(lagMilliseconds: 2000) == ["the backup has no known restore point"])
+    #expect(problems(lagMilliseconds: 1999).isEmpty)
   }
 
   @Test func eachProblemIsNamed() {
@@ -76,10 +73,6 @@ import Testing
       summaries { $0.members[2].report?.backup = nil },
       summaries { $0.members[2].report?.backup?.url = "s3://other" },
       summaries { $0.members[2].report?.backup?.keyFingerprint = 1 },
-      summaries {
-        $0.featureLevel = 4
-        $0.members[1].report?.backup?.failure = "upgrade c"
-      },
     ]
     let expected = [
       "the backup is 15 seconds behind", "the backup fails", "b cannot use the backup's target",
@@ -87,7 +80,6 @@ import Testing
       "nothing is backed up: the leader a has no --backup-url",
       "the backup stops if leadership moves to c, without --backup-url",
       "the members have different backup URLs", "the members have different backup keys",
-      "the backup has not begun",
     ]
     #expect(found == expected.map { [$0] })
   }
@@ -108,7 +100,6 @@ import Testing
       ({ $0.keyProblem = "rotated" }, "Degraded", "may be outdated", true),
       ({ $0.verification?.last?.limitation = "no space" }, "Healthy", "not rebuilt", true),
       ({ $0.verification = .init() }, "Healthy", "neither verified nor pruned", false),
-      ({ $0.verification = nil }, "Healthy", "release does not verify", false),
     ]
     for (change, health, summary, isRestorable) in cases {
       let assessment = assess { view in

@@ -8,10 +8,7 @@ import Testing
   private static let keep = "martletctl alarm resolve --keep "
 
   private static func three(_ change: (inout ClusterView) -> Void) -> ClusterView {
-    ClusterView("a", "b", "c") { view in
-      for place in view.members.indices { view.members[place].version = "Martlet 0.4.0" }
-      change(&view)
-    }
+    ClusterView("a", "b", "c", change: change)
   }
 
   private static let split = Martletpb.MismatchReport(
@@ -24,18 +21,6 @@ import Testing
     #expect(assessment.health == .degraded)
     #expect(assessment.verdict.contains("the data of a and b differs from that of c"))
     #expect(assessment.commands == [Self.keep + "a", Self.keep + "c"])
-  }
-
-  @Test(arguments: [split, nil])
-  func theDataOfAnEarlierReleaseIsOfferedAfterAnUpgrade(mismatch: Martletpb.MismatchReport?) {
-    let view = Self.three {
-      $0.alarms = [.init(memberID: 0, alarm: .corrupt)]
-      $0.members[1].report?.mismatch = mismatch
-      $0.members[2].version = "Martlet 0.3.0"
-    }
-    let steps = Assessment(view).problems.flatMap(\.steps)
-    #expect(steps.contains { $0.text.hasPrefix("To keep the data of c, upgrade it") })
-    #expect(!Assessment(view).commands.contains(Self.keep + "c"))
   }
 
   @Test func theRemedyOfAnAlarmNeverKeepsTheMemberThatItNames() {

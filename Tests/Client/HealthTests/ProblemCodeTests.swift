@@ -1,7 +1,6 @@
 import MartletBase
 import MartletJSON
 import MartletProto
-import MartletRPC
 import Testing
 
 @testable import MartletHealth
@@ -30,25 +29,12 @@ struct ProblemCodeTests {
     #expect(steps.compactMap(\.command).filter { forbidden.contains(where: $0.contains) } == [])
   }
 
-  @Test func aTextDecidesNothingBesideAKind() {
-    var scene = Scene()
-    scene.view.stop(2)
+  @Test(arguments: [("other", ConnectionFault.Kind.other), ("silent", .silent), ("new", .other)])
+  func aTextDecidesNothingBesideAKind(name: String, kind: ConnectionFault.Kind) {
     let text = "lookup of certificate.tls.example failed"
-    scene.view.members[2].fault =
-      Martletpb.ObservedMember(failure: text, failureKind: "other").fault
-    #expect(scene.problems.map(\.code) == [.memberDown])
-  }
-
-  @Test(arguments: [
-    ("connecting to tls.example:2380 failed: Connection refused", ConnectionFault.Kind.other),
-    ("no response", .silent),
-    ("the server closed the connection during the TLS handshake", .closed),
-    ("certificate has expired", .tls),
-    ("certificate signed by unknown authority; to trust it, add it", .unknownAuthority),
-  ])
-  func theTextsOfReleasedMembersHaveKinds(text: String, kind: ConnectionFault.Kind) throws {
-    let fault = try #require(Martletpb.ObservedMember(failure: text).fault)
-    #expect(fault.kind == kind && text.hasSuffix(fault.description))
+    let observed = Martletpb.ObservedMember(failure: text, failureKind: name)
+    let view = ClusterView(Martletpb.ClusterReportResponse(members: [observed]))
+    #expect(view.members[0].fault == ConnectionFault(kind, text))
   }
 
   @Test func aReportDoesNotMakeAMemberUp() {
@@ -142,10 +128,14 @@ private struct Scene {
     case .copyWaiting:
       view.stop(2)
       own.copies = [.init(memberID: 103, peerURLs: ["http://new:1"])]
+    case .replacementIncomplete:
+      view.members.removeLast()
+      view.awaitsSuccessor = true
     case .twoMembers: view.members.removeLast()
     case .learnerNotPromoted: view.members[2].role = .learner
     case .leaderNotPreferred: view.members[2].report?.leaderPriority = 1
-    case .versionsDiffer: view.members[2].version = "Martlet 0.6.0"
+    case .upgradeBlocked: view.members[0].version = "Martlet 0.6.0"
+    case .versionsDiffer: view.members[2].version = "Martlet 0.7.0"
     case .membersNotExamined:
       view.server = .etcd
       view.members[2].report = nil
@@ -169,8 +159,12 @@ private struct Scene {
         .init(memberID: 102, roundTrips: .init(slow: 9, milliseconds: 800))
       ])
     case .processStarved: own.progress = .init(schedulingDelays: .init(slow: 50, milliseconds: 90))
-    case .memoryLow: own.memory = .init(limitBytes: 100, keyIndexBytes: 20, leaseBytes: 20)
-    case .connectionsClosed: own.memory = .init(limitBytes: 100, closedConnections: 1)
+    case .memoryLow:
+      own.memory = .init(limitBytes: 100)
+      own.space = .init(memoryBytesUsed: 40)
+    case .connectionsClosed:
+      own.memory = .init(limitBytes: 100, closedConnections: 1)
+      own.space = .init()
     case .repeatedRestarts: own.recentCrashes = 3
     case .taskFailing: own.failingTasks = ["a task: a cause"]
     case .clockSkew: own.clock += 60_000_000_000
@@ -185,6 +179,8 @@ private struct Scene {
       view.isManaged = true
       view.isAuthDisabled = true
     case .safeguardMissing: own.safeguards?.flags = [.init(name: "client-crl-file")]
+    case .v2PrefixesDiffer:
+      own.safeguards?.flags = [.init(name: "experimental-enable-v2v3", digest: 1)]
     case .revocationListsDiffer: differ(in: "client-crl-file", beside: "trusted-ca-file")
     case .tlsReloadFailed: own.safeguards?.reloadFailure = "no key"
     case .certificateExpiring: own.certificates = [.init(needsAttention: true)]
@@ -204,9 +200,6 @@ private struct Scene {
       differ(in: "audit-reads", beside: "audit-log")
       own.safeguards?.flags[0].value = "w"
     case .backupNotConfigured: own.backup = nil
-    case .backupNotBegun:
-      view.featureLevel = 4
-      own.backup?.failure = "upgrade c"
     case .backupPaused:
       view.isBackupPaused = true
       set("backup-url") { $0.problem = "paused" }
@@ -217,6 +210,7 @@ private struct Scene {
     case .backupKeysDiffer: own.backup?.keyFingerprint = 1
     case .backupRetentionsDiffer: differ(in: "backup-retention", beside: "backup-url")
     case .backupKeyMissing: own.backup?.lacksKey = true
+    case .backupKeyLost: own.backup?.lostKeyFingerprint = 1
     case .backupKeyOutdated: own.backup?.keyProblem = "no file"
     case .backupCredentialsStale: own.backup?.renewalFailure = "denied"
     case .backupLacksAuthorities: view.authorities = .init()

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletProto
 import MartletRPC
 import Testing
@@ -9,7 +10,7 @@ import Testing
   func aSilentMemberMayBeReceivingASnapshot(failure: String, waits: Bool) {
     let view = ClusterView("a", "b", "c") {
       $0.stop(2)
-      $0.members[2].fault = Martletpb.ObservedMember(failure: failure).fault
+      $0.members[2].fault = .init(waits ? .silent : .other, failure)
       $0.members[0].report?.operations = [.init(kind: "snapshot for a member")]
     }
     #expect(Assessment(view).text().contains("a is sending a snapshot") == waits)

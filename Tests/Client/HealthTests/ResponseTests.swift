@@ -13,7 +13,7 @@ import Testing
     replica.isReadReplica = true
     let view = ClusterView(
       Martletpb.ClusterReportResponse(members: [
-        .init(listed: member(1, "a"), isReachable: true, report: .init(), version: "0.3.0"),
+        .init(listed: member(1, "a"), isReachable: true, report: .init(), version: "0.8.0"),
         .init(listed: member(2, "b"), isReachable: true),
         .init(listed: member(3, "", isLearner: true), failure: "refused"),
         .init(listed: replica, failure: "refused", unreachableSeconds: 5, wasNeverReached: true),
@@ -22,7 +22,7 @@ import Testing
     #expect(view.members.map(\.name) == ["a", "b", "reserved", "d"])
     #expect(view.members.map(\.role) == [.voter, .voter, .learner, .readReplica])
     #expect(view.members.map(\.state) == [.up, .up, .notStarted, .down])
-    #expect(view.members.map(\.version) == ["Martlet 0.3.0", "Martlet 0.2.0 or earlier", "", ""])
+    #expect(view.members.map(\.version) == ["Martlet 0.8.0", "", "", ""])
     #expect(view.members[3].downTime == "at least 5 seconds")
   }
 
@@ -49,6 +49,16 @@ import Testing
     #expect(
       view("etcd_server_has_leader 0").members.map(\.state) == [.up, .unknown, .unknown, .unknown]
     )
+  }
+
+  @Test func martletBehindTheProxyOfEtcdIsNotTakenForEtcd() {
+    var status = Etcdserverpb.StatusResponse(header: .init(memberID: 10), version: "3.7.4")
+    status.dbSize = 900
+    status.dbSizeInUse = 100
+    let metrics = HealthMetrics(Array("etcd_server_id{server_id=\"a\"} 1\nmartlet_lagging 0".utf8))
+    let list = [Etcdserverpb.Member(id: 10, name: "a")]
+    let view = ClusterView(status, members: list, metrics: metrics, isQuorumConfirmed: true)
+    #expect(view.observer?.version == "" && view.observer?.report?.dbBytesInUse == 100)
   }
 
   @Test(arguments: [Int64.min, -1, 0, 1, .max], [true, false])
@@ -82,7 +92,7 @@ import Testing
   @Test func theLayoutOfTheText() {
     let view = ClusterView("a", "b", "c") {
       $0.stop(2)
-      $0.featureLevel = 4
+      $0.featureLevel = 8
     }
     let expected = """
       Degraded: c has been down for 4 minutes; one more failure stops writes
@@ -96,8 +106,8 @@ import Testing
       Space         a: 20 MB of 2.0 GB (1 %), 40 GB free on disk
                     b: 20 MB of 2.0 GB (1 %), 40 GB free on disk
       Certificates  none
-      Versions      Martlet 0.3.0 on a and b
-                    feature level 4
+      Versions      Martlet 0.8.0 on a and b
+                    feature level 8
 
       Warning: c has been down for 4 minutes (connection refused)
         - Start it. If it is running, check the network from a to http://10.0.0.3:2380.

@@ -14,7 +14,6 @@ struct SettingTests {
     var own = own
     own.name = name
     let view = ClusterView("a", "b", "c") { view in
-      view.featureLevel = 7
       view.settings = [.init(name: name, value: "5")]
       view.members[1].report?.settings = .init(values: [own])
       change(&view)
@@ -49,7 +48,7 @@ struct SettingTests {
     let flags: [Martletpb.SafeguardFlag] = [
       .init(name: "backup-url", value: "s3://b"), .init(name: "audit-log", value: "/a.log"),
     ]
-    var report = Martletpb.ClusterReportResponse(featureLevel: 7)
+    var report = Martletpb.ClusterReportResponse()
     report.members = [.init(report: .init(safeguards: .init(flags: flags)))]
     report.settings = [.init(name: "backup-url", value: "s3://b")]
     let advice = NewMemberFlags(report, isReadReplica: false)

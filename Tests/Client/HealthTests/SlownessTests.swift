@@ -44,30 +44,6 @@ final class SlownessTests {
     #expect(verdict.hasPrefix("Degraded: \(summary)"))
   }
 
-  @Test func anEarlierReleaseCannotVouchForAnUpgradedVoter() {
-    for index in 0..<3 {
-      view.members[index].report?.progress = nil
-      view.members[index].version = "Martlet 0.6.0"
-    }
-    #expect(codes == [])
-    view.members[2].version = "Martlet 0.7.0"
-    #expect(view.unverifiedVoters.map(\.name) == ["c"])
-    #expect(codes == [.membersNotExamined, .versionsDiffer])
-  }
-
-  @Test func aVoterOfUnknownReadinessMustApplyWhatTheOthersHadApplied() {
-    func verdict(dueIndex: UInt64) -> String {
-      Assessment([EndpointResult("a", .view(view))], dueIndex: dueIndex, now: testTime).verdict
-    }
-    for index in 0..<3 { view.members[index].report?.appliedIndex = index == 2 ? 90 : 100 }
-    #expect(!view.hasVoterWithoutReadiness(behind: 100))
-    #expect(verdict(dueIndex: 100).hasPrefix("Healthy"))
-    view.members[2].report?.progress = nil
-    #expect(view.hasVoterWithoutReadiness(behind: 91) && !view.hasVoterWithoutReadiness(behind: 90))
-    #expect(verdict(dueIndex: 90).hasPrefix("Healthy"))
-    #expect(verdict(dueIndex: 91).hasPrefix("Degraded: c did not apply the latest entries"))
-  }
-
   @Test func aMemberUnderLoadMayBeManyEntriesBehind() {
     view.members[2].report?.appliedIndex = 1
     #expect(codes == [])

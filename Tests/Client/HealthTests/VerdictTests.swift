@@ -260,7 +260,7 @@ import Testing
       ["martletctl endpoint hashkv --cluster", replaceC, "martletctl alarm disarm"],
       three {
         $0.alarms = [.init(memberID: 103, alarm: .corrupt)]
-        $0.members[2].version = MemberHealth.earlierVersion
+        $0.server = .etcd
       }
     ),
   ]

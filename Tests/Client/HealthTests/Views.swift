@@ -16,7 +16,7 @@ extension ClusterView {
     isQuorumConfirmed = true
     members = names.enumerated().map { index, name in
       var member = MemberHealth(id: 101 + UInt64(index), name: name)
-      member.version = "Martlet 0.3.0"
+      member.version = "Martlet 0.8.0"
       member.peerURLs = ["http://10.0.0.\(index + 1):2380"]
       member.clientURLs = ["http://10.0.0.\(index + 1):2379"]
       member.report = Martletpb.MemberReport(

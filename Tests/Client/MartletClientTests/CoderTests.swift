@@ -24,7 +24,6 @@ struct CoderTests {
     expectEqual(try recoded(written, [Date].self, .json), written)
     // Go's zero time.
     expectEqual(try recoded("0001-01-01T00:00:00Z", Date.self, .text), "0001-01-01T00:00:00Z")
-    expectEqual(try JSONValueCoder().encode(Date(timeIntervalSinceReferenceDate: 5)), "5".bytes)
     for text in ["", "7", "null", "\"quoted\"", "a\nb\\"] {
       expectEqual(try recoded(text, String.self, .text), text)
     }
@@ -91,7 +90,17 @@ struct CoderTests {
       expectEqual(try recoded(text, Date.self, .text), text)
     }
     let mixed: String = #"[5,-0.5,"2001-01-01T00:00:07Z"]"#
-    expectEqual(try recoded(mixed, [Date].self, JSONValueCoder()), "[5,-0.5,7]")
+    expectEqual(try recoded(mixed, [Date].self, .json(dates: .secondsSince2001)), "[5,-0.5,7]")
+  }
+
+  @Test func noCallTakesUnixTimeForSecondsSince2001() throws {
+    let pair = KeyValue(key: "k", value: "1800000000")
+    let error = #expect(throws: ClientError.self) { try pair.decoded(as: Date.self) }
+    #expect(error?.message.contains(".unixSeconds") == true)
+    expectEqual(
+      try pair.decoded(as: Date.self, coder: .json(dates: .unixSeconds)),
+      Date(timeIntervalSince1970: 1_800_000_000)
+    )
   }
 
   private struct Account: Codable {
@@ -145,7 +154,6 @@ struct CoderTests {
     #expect(failure(#"{"userID":1}"#, Renamed.self, snakeCase).contains(".unchanged"))
     #expect(failure(#"{"line_1":1}"#, Renamed.self, snakeCase).contains("use CodingKeys"))
     expectEqual(try recoded(#"{"other":0,"userId":1}"#, Renamed.self, .json), #"{"userId":1}"#)
-    expectEqual(try recoded(#"{"Line1":1}"#, Renamed.self, JSONValueCoder()), "{}")
     expectEqual(try recoded(#"{"1":["AA=="]}"#, [Int: Set<Data>].self, .json), #"{"1":["AA=="]}"#)
   }
 

@@ -10,7 +10,6 @@ const position = ({ revision, time }) => [`revision ${count(revision)}`, time > 
 
 /** It says "restorable" only of a point that was read back, and only while nothing casts doubt on it. */
 function verification({ verification: report, failure }) {
-  if (!report) return paragraph("The uploading member's release does not verify the backup. That requires Martlet 0.4.0 or later.");
   const { last, doubt, failures, intervalMilliseconds: interval } = report;
   const result = failures ? tag("failed", "bad") : doubt ? tag("in doubt", "warning")
     : !last ? tag("not verified", "warning") : failure ? tag("passed, but the target fails now", "warning") : tag("restorable", "good");

@@ -51,7 +51,7 @@ export class History {
     const isFirst = this.versions.length === 0;
     this.versions.push(...part.versions);
     this.rows.append(...part.versions.map((version) => this.row(version)));
-    // etcd and older releases record neither, and there are no authors without authentication.
+    // etcd records neither, and there are no authors without authentication.
     this.element.classList.toggle("has-times", this.versions.some(({ time }) => time));
     this.element.classList.toggle("has-authors", this.versions.some(({ author }) => author));
     const oldest = this.versions.at(-1)?.revision;

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletJSON
 
 /// Writes JSON with one member or element on each line. Numbers, strings and the order of members stay as stored.
@@ -61,7 +62,7 @@ enum IndentedJSON {
         result += character
       } else if let (scalar, _) = scalar {
         for unit in scalar.utf16 {
-          result += "\\u\(String(0x10000 + Int(unit), radix: 16).dropFirst())".utf8
+          result += "\\u\(Hex.encode(unit))".utf8
         }
       } else {
         result += KeyText.hex(character)

@@ -175,7 +175,7 @@ package struct EntryReader {
       lacksValues = lacksValues != false && entry.value.isEmpty
       lacksTextKeys = lacksTextKeys != false && Self.isBinary(entry.key)
       guard item.isNonzero("lease"), options.leased != .permanent else { return entry }
-      guard options.leased == nil else { return nil }
+      guard options.leased != .skip else { return nil }
       throw TextDefect(
         reason: "\(KeyText.quoted(entry.key)) has a lease, whose TTL is not in the file; add "
           + "--leased skip or --leased permanent"

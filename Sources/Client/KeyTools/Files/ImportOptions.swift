@@ -20,9 +20,13 @@ package struct ImportOptions: Sendable {
     case skip, empty
   }
 
-  /// For a key whose lease is known only by its ID.
+  /// For a key that had a lease.
   package enum Leased: String, CaseIterable, Sendable {
-    case skip, permanent
+    case skip
+    /// It gets none. Only for the output of etcdctl.
+    case permanent
+    /// It gets a new one. Only for an export, which has the TTL.
+    case renew
   }
 
   /// Nil detects it.

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletClient
 package import MartletProto
 
@@ -6,8 +7,7 @@ extension KeyEntry {
   package init(exporting pair: Mvccpb.KeyValue, leases: inout LeaseLookup) async throws {
     self.init(key: pair.key, value: pair.value)
     guard pair.lease != 0 else { return }
-    let digits = String(UInt64(bitPattern: pair.lease), radix: 16)
-    lease = String(repeating: "0", count: 16 - digits.count) + digits
+    lease = Hex.encode(pair.lease)
     ttl = try await leases.status(of: pair.lease)?.ttl.components.seconds
   }
 }

@@ -9,24 +9,24 @@ package final class TemporaryFile: Sendable {
     descriptor = try Self.create()
   }
 
+  /// A file that an earlier run has left.
+  init(reading path: String) throws(InputError) {
+    let file: Int32 = open(path, O_RDONLY | O_CLOEXEC)
+    guard file >= 0 else { throw InputError(.inputOutput, failed: "cannot read \(path)") }
+    descriptor = file
+  }
+
   deinit {
     close(descriptor)
   }
 
   /// Returns the descriptor of a new file, which the caller closes.
   static func create() throws(InputError) -> Int32 {
-    let (file, path) = try createNamed(prefix: "martletctl")
-    unlink(path)
-    return file
-  }
-
-  /// A file that stays after the process, and that only its owner may read.
-  static func createNamed(prefix: String) throws(InputError) -> (descriptor: Int32, path: String) {
-    var template = Array("\(TemporarySpace().path)/\(prefix)-XXXXXX".utf8CString)
+    var template = Array("\(TemporarySpace().path)/martletctl-XXXXXX".utf8CString)
     let file = mkstemp(&template)
     guard file >= 0 else { throw failure(code: errno) }
-    let path: [UInt8] = template.dropLast().map { UInt8(truncatingIfNeeded: $0) }
-    return (file, String(decoding: path, as: UTF8.self))
+    unlink(template)
+    return file
   }
 
   static func write(_ bytes: [UInt8], to file: Int32) throws(InputError) {

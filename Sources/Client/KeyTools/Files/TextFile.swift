@@ -8,8 +8,9 @@ package final class TextFile {
   /// The file's name in messages.
   package let name: String
   private let file: Int32
-  private var decoder = TextDecoder()
-  private var isAtEnd = false
+  private var isAtStart = true
+  /// The whole text of a file in UTF-16, which is converted only once.
+  private var converted: [UInt8]?
 
   private static let pieceBytes = 256 << 10
 
@@ -62,17 +63,19 @@ package final class TextFile {
 
   /// The next piece in UTF-8, also of a file in UTF-16; empty at the end.
   func next() throws -> [UInt8] {
-    while !isAtEnd {
-      let piece = try Self.read(file, name)
-      isAtEnd = piece.isEmpty
-      do throws(TextDecoder.Damage) {
-        let text = try decoder.decode(piece, isLast: isAtEnd)
-        if !text.isEmpty { return text }
-      } catch {
-        throw InputError(.content, "\(name): \(error)")
-      }
+    guard isAtStart else { return converted == nil ? try Self.read(file, name) : [] }
+    isAtStart = false
+    if let converted { return converted }
+    var bytes: [UInt8] = try Self.read(file, name)
+    let isUTF16: Bool = EditedFile.isUTF16(bytes)
+    while isUTF16, case let piece = try Self.read(file, name), !piece.isEmpty { bytes += piece }
+    do throws(EditedFile.Failure) {
+      bytes = try EditedFile.decoded(bytes)
+    } catch {
+      throw InputError(.content, "\(name): \(error)")
     }
-    return []
+    if isUTF16 { converted = bytes }
+    return bytes
   }
 
   /// Starts again at the first byte.
@@ -80,7 +83,6 @@ package final class TextFile {
     guard lseek(file, 0, SEEK_SET) == 0 else {
       throw InputError(.inputOutput, failed: "lseek \(name)")
     }
-    decoder = TextDecoder()
-    isAtEnd = false
+    isAtStart = true
   }
 }

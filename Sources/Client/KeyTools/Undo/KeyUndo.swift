@@ -78,9 +78,16 @@ package struct KeyUndo: Sendable {
     progress: (Int, Int) -> Void = { _, _ in },
     report: (UndoChange) throws -> Void
   ) async throws -> UndoPlan {
-    let base = try await Self.state(connection, scope).revision
-    if case .history(let revision) = source, revision > base {
-      throw Failure.futureRevision(revision, current: base)
+    let (base, clusterID) = try await Self.state(connection, scope)
+    var plan = UndoPlan(targetRevision: source.revision, baseRevision: base)
+    if case .history(let revision) = source {
+      guard revision <= base else { throw Failure.futureRevision(revision, current: base) }
+      plan.journal = UndoJournal(
+        clusterID: clusterID,
+        prefix: scope.prefix,
+        revision: revision,
+        isDeletedOnly: isDeletedOnly
+      )
     }
     do {
       var undo = self
@@ -88,20 +95,59 @@ package struct KeyUndo: Sendable {
       if let own = scope.directoryEntries.last, try await !targetHas(own) {
         undo.scope.directoryEntries = [own]
       }
-      return try await undo.compare(at: base, progress, report)
+      plan = try await undo.compare(into: plan, progress, report)
     } catch let error as ClientError where error.code == .compacted {
       guard case .history(let revision) = source else { throw Failure.overtaken }
-      throw Failure.compacted(revision)
+      guard let saved = try plan.journal?.pages() else { throw Failure.compacted(revision) }
+      plan = try await resume(saved, into: plan, report)
     }
+    // An earlier run may have been killed after its last write.
+    if plan.counts.changed == 0 { plan.journal?.remove() }
+    return plan
+  }
+
+  /// Plans the writes that an interrupted undo has not made. A key that a client has changed since stays as it is.
+  private func resume(
+    _ saved: PageFile,
+    into plan: UndoPlan,
+    _ report: (UndoChange) throws -> Void
+  ) async throws -> UndoPlan {
+    var plan: UndoPlan = plan
+    var saved: PageFile = saved
+    var leases = UndoLeases(connection, from: plan.targetRevision, to: plan.baseRevision)
+    while let page = try saved.next() {
+      for start in stride(from: 0, to: page.kvs.count, by: Self.groupKeysMax) {
+        let writes: ArraySlice<UndoPlan.Write> = page.kvs[start...].prefix(Self.groupKeysMax)
+        let present: [Mvccpb.KeyValue?] = try await connection.values(of: writes.map(\.key))
+        var changes: [UndoChange] = []
+        var conflicts: [UndoChange] = []
+        for (write, current) in zip(writes, present) {
+          let target: Mvccpb.KeyValue? = write.action == .delete ? nil : write
+          guard current?.value != target?.value || current?.lease != target?.lease else { continue }
+          var change = UndoChange(key: write.key, current: current, target: target)
+          if current?.modRevision ?? 0 == write.modRevision {
+            changes.append(change)
+          } else {
+            change.obstacle = .conflict
+            conflicts.append(change)
+          }
+        }
+        for change in try await leases.checked(changes) + conflicts {
+          try plan.add(change)
+          try report(change)
+        }
+      }
+    }
+    return plan
   }
 
   private func compare(
-    at base: Int64,
+    into plan: UndoPlan,
     _ progress: (Int, Int) -> Void,
     _ report: (UndoChange) throws -> Void
   ) async throws -> UndoPlan {
-    var plan = UndoPlan(targetRevision: source.revision, baseRevision: base)
-    if case .history = source { plan.isFromHistory = true }
+    var plan: UndoPlan = plan
+    let base: Int64 = plan.baseRevision
     if scope.excludesV2Keys {
       let range = Etcdserverpb.RangeRequest(
         key: UndoScope.v2Range.key,

@@ -13,10 +13,13 @@ struct PageFile: Sendable {
     self.file = file
   }
 
-  func append(_ page: Etcdserverpb.RangeResponse) throws(InputError) {
+  static func bytes(of page: Etcdserverpb.RangeResponse) -> [UInt8] {
     let content = page.encoded()
-    let length = withUnsafeBytes(of: UInt32(content.count).littleEndian) { Array($0) }
-    try TemporaryFile.write(length + content, to: file.descriptor)
+    return withUnsafeBytes(of: UInt32(content.count).littleEndian) { Array($0) } + content
+  }
+
+  func append(_ page: Etcdserverpb.RangeResponse) throws(InputError) {
+    try TemporaryFile.write(Self.bytes(of: page), to: file.descriptor)
   }
 
   /// The next page; nil at the end of the file. A copy of this value has its own position.

@@ -54,9 +54,11 @@ struct UndoLeases {
     return changes
   }
 
-  /// A key that exists has a live lease or none. It stays if it is new, or if it has passed to another lease.
+  /// A key that exists has a live lease or none. It stays if it is new, or if it has passed to another lease. A lock stays released.
   private func holder(_ change: UndoChange) async throws -> UndoObstacle? {
-    guard let current = change.current else { return nil }
+    guard let current = change.current else {
+      return change.key.isContender(with: change.target?.lease ?? 0) ? .contender : nil
+    }
     if let target = change.target {
       return current.lease != 0 && target.lease != 0 && current.lease != target.lease
         ? .leaseHeld : nil
@@ -151,9 +153,6 @@ extension Connection {
     } catch let error as RevisionTimeError {
       guard case .beforeHistory(_, let earliest) = error else { return false }
       return earliest != .unknown
-    } catch let error as ClientError where error.isFailedPrecondition {
-      // The cluster's feature level is too low.
-      return false
     }
   }
 }

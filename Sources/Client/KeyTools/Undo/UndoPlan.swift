@@ -30,6 +30,7 @@ package enum UndoObstacle: String, Sendable, CustomStringConvertible {
   case leaseEnded = "lease_ended"
   case leaseReplaced = "lease_replaced"
   case leaseHeld = "lease_held"
+  case contender
   case holdsLeasedKey = "holds_leased_key"
   case conflict
   case tooLarge = "too_large"
@@ -44,6 +45,7 @@ package enum UndoObstacle: String, Sendable, CustomStringConvertible {
     case .leaseReplaced: "its lease has expired, and the ID now belongs to another lease"
     case .leaseHeld:
       "a client holds it with a live lease; to remove it, delete it or revoke the lease"
+    case .contender: "it was the key of a lock or an election, and would block other contenders"
     case .holdsLeasedKey: "the directory has a key that a client holds with a live lease"
     case .conflict: "another client changed it after the preview"
     case .tooLarge: "the guarded write exceeds the server's --max-request-bytes"
@@ -97,8 +99,8 @@ package struct UndoPlan: Sendable {
 
   /// The revision that the keys return to.
   package let targetRevision: Int64
-  /// Whether the values come from the cluster's history, which a compaction can remove.
-  var isFromHistory: Bool = false
+  /// Nil if the values come from a backup, which no compaction affects.
+  var journal: UndoJournal?
   /// The revision that the changes were computed from.
   package let baseRevision: Int64
   package private(set) var counts = UndoCounts()

@@ -24,9 +24,8 @@ package struct UndoWriter {
   /// The result so far, including the keys that the plan skips.
   package private(set) var counts = UndoCounts()
 
-  /// The path of the file with the plan's values; nil until the plan turns out to need several transactions. Those may lead to the
-  /// compaction of the revision that the undo returns to, after which an interrupted undo could not be repeated.
-  private var export: Result<String?, InputError>?
+  /// Whether the plan has turned out to need several transactions, and so its journal.
+  private var isJournaled: Bool = false
 
   /// The limits of a transaction. They shrink when the server rejects one.
   private var operationsMax = Self.defaultOperationsMax
@@ -53,25 +52,14 @@ package struct UndoWriter {
   /// After an error, `counts` has the writes that are known to be applied. A transaction with an unknown outcome is
   /// not repeated: its guards would hold again if another client had deleted the restored keys since.
   package mutating func run(_ report: (Event) async throws -> Void) async throws {
-    var isComplete: Bool = false
-    defer {
-      if isComplete || counts.changed == 0, case .success(let path?) = export.take() {
-        unlink(path)
-      }
+    let isContinued: Bool = plan.journal?.exists == true
+    do {
+      try await writeAll(report)
+    } catch {
+      if counts.changed == 0, !isContinued { plan.journal?.remove() }
+      throw error
     }
-    try await writeAll(report)
-    isComplete = true
-  }
-
-  /// After `run` has failed: what the user can do if the undo cannot be repeated, or nil if nothing can be lost.
-  package var fallback: String? {
-    let condition: String = "if that revision has been compacted"
-    return switch export {
-    case nil, .success(nil): nil
-    case .success(let path?):
-      "\(condition), run `martletctl import \(path)`; delete that file in either case"
-    case .failure(let error): "\(condition), only a backup has the remaining values: \(error)"
-    }
+    plan.journal?.remove()
   }
 
   private mutating func writeAll(_ report: (Event) async throws -> Void) async throws {
@@ -103,9 +91,13 @@ package struct UndoWriter {
       }
       let batch = Array(rest.prefix(max(1, fitting.count)))
       rest = rest.dropFirst(batch.count)
-      if case nil = export, plan.isFromHistory, plan.file != nil || !rest.isEmpty {
-        export = Result { [plan] () throws(InputError) in try UndoExport.save(plan) }
-        if case .failure(let error) = export { try await report(.unsaved(error)) }
+      if !isJournaled, plan.file != nil || !rest.isEmpty {
+        isJournaled = true
+        do throws(InputError) {
+          try plan.journal?.save(plan)
+        } catch {
+          try await report(.unsaved(error))
+        }
       }
       let remaining = try await commit(batch, report)
       try await report(

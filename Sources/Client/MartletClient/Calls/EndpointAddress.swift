@@ -1,8 +1,8 @@
 import Logging
-import MartletBase
 import MartletRPC
 import MartletSockets
 import MartletTLS
+import MartletURLs
 import NIOCore
 
 /// A parsed endpoint address from a configuration.
@@ -18,39 +18,19 @@ struct EndpointAddress: Hashable {
   /// are case-insensitive. Without one, `isSecure` decides. Throws `invalidArgument`.
   init(_ text: String, isSecure: Bool) throws(ClientError) {
     self.text = text
-    var rest = Substring(text)
-    if let scheme = rest.firstRange(of: "://") {
-      let name = rest[..<scheme.lowerBound]
-      rest = rest[scheme.upperBound...]
-      switch name.lowercased() {
-      case "http": self.isSecure = false
-      case "https": self.isSecure = true
-      case let name where name == "unix" || name == "unixs":
-        self.isSecure = name == "unixs"
-        address = .unix(path: String(rest))
-        guard !rest.isEmpty else { throw Self.failure(text) }
-        return
-      default: throw Self.failure(text)
-      }
-    } else {
-      self.isSecure = isSecure
+    // The path of a socket is taken literally.
+    if let prefix = ["unix://", "unixs://"].first(where: { text.lowercased().hasPrefix($0) }),
+      text.count > prefix.count
+    {
+      self.isSecure = prefix == "unixs://"
+      address = .unix(path: String(text.dropFirst(prefix.count)))
+      return
     }
-    if rest.last == "/" { rest = rest.dropLast() }
-    guard let (host, port) = Self.split(rest) else { throw Self.failure(text) }
-    address = .host(host, port: port)
-  }
-
-  private static func failure(_ text: String) -> ClientError {
-    .invalid("\"\(text)\" is not an endpoint such as http://127.0.0.1:2379")
-  }
-
-  private static func split(_ text: Substring) -> (String, Int)? {
-    guard !text.contains("/"), !text.contains(" "), let parts = HostAndPort(text),
-      !parts.host.isEmpty
-    else { return nil }
-    guard parts.port != nil else { return (String(parts.host), defaultPort) }
-    guard let port = parts.portNumber, port > 0 else { return nil }
-    return (String(parts.host), Int(port))
+    guard let url = URLParts(endpoint: text, defaultScheme: isSecure ? "https" : "http"),
+      url.isHTTP, !url.host.isEmpty, url.port != 0, !url.hasPath
+    else { throw .invalid("\"\(text)\" is not an endpoint such as http://127.0.0.1:2379") }
+    self.isSecure = url.scheme == "https"
+    address = .host(url.host, port: url.port ?? Self.defaultPort)
   }
 
   /// The endpoint, to which a connection is made when it is first used.

@@ -1,5 +1,6 @@
 #if ConfigurationSupport
 import Configuration
+import MartletFiles
 
 /// How the keys and values of swift-configuration are stored.
 struct ProviderFormat: Sendable {
@@ -33,7 +34,8 @@ struct ProviderFormat: Sendable {
   private func content(of text: String, as type: ConfigType) -> ConfigContent? {
     guard type != .string else { return .string(text) }
     // A value that was put from a file or a pipe ends with a newline, and may begin with a byte order mark.
-    var trimmed = text.drop { $0.isWhitespace || $0 == "\u{FEFF}" }
+    guard let text = try? EditedFile.text(of: Array(text.utf8)) else { return nil }
+    var trimmed = text.drop(while: \.isWhitespace)
     while trimmed.last?.isWhitespace == true { trimmed.removeLast() }
     let parser = EnvironmentVariablesProvider(
       environmentVariables: ["V": String(trimmed)],

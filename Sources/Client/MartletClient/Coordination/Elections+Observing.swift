@@ -8,12 +8,6 @@ extension Elections {
     Leaders(scope: scope, name: name.bytes)
   }
 
-  /// The elements of ``leaders(of:)`` other than nil.
-  @available(*, deprecated, message: "use leaders(of:), which also reports that there is no leader")
-  public func observe(_ name: some BytesConvertible) -> Observation {
-    Observation(leaders: leaders(of: name))
-  }
-
   /// See ``Elections/leaders(of:)``.
   public struct Leaders: AsyncSequence, Sendable {
     public typealias Element = KeyValue?
@@ -61,35 +55,6 @@ extension Elections {
         guard latest != .some(leader) else { return }
         latest = .some(leader)
         unreported.append(leader)
-      }
-    }
-  }
-
-  /// See ``Elections/observe(_:)``.
-  public struct Observation: AsyncSequence, Sendable {
-    public typealias Element = KeyValue
-    public typealias Failure = ClientError
-
-    let leaders: Leaders
-
-    public func makeAsyncIterator() -> AsyncIterator {
-      AsyncIterator(leaders: leaders.makeAsyncIterator())
-    }
-
-    public struct AsyncIterator: AsyncIteratorProtocol {
-      var leaders: Leaders.AsyncIterator
-
-      public mutating func next() async throws -> KeyValue? {
-        try await next(isolation: nil)
-      }
-
-      public mutating func next(
-        isolation actor: isolated (any Actor)?
-      ) async throws(ClientError) -> KeyValue? {
-        while let leader = try await leaders.next(isolation: actor) {
-          if let leader { return leader }
-        }
-        return nil
       }
     }
   }

@@ -101,12 +101,6 @@ public struct HeldLeadership: Sendable {
     try await elections.scope.commit(transaction, holding: leadership.key, on: lease)
   }
 
-  /// See `HeldKey.guarded`.
-  @available(*, deprecated, message: "use commit(_:), which throws after a loss")
-  public func guarded(_ transaction: Transaction) -> Transaction {
-    leadership.guarded(transaction)
-  }
-
   /// Publishes a new value to observers; see ``Elections/proclaim(_:as:)``.
   public func proclaim(_ value: some BytesConvertible) async throws(ClientError) {
     try await elections.proclaim(value, as: leadership)

@@ -70,12 +70,6 @@ public struct HeldLock: Sendable {
   public func commit(_ transaction: Transaction) async throws(ClientError) -> TransactionResult {
     try await scope.commit(transaction, holding: key, on: lease)
   }
-
-  /// See `HeldKey.guarded`.
-  @available(*, deprecated, message: "use commit(_:), which throws after a loss")
-  public func guarded(_ transaction: Transaction) -> Transaction {
-    key.guarded(transaction)
-  }
 }
 
 extension Client {

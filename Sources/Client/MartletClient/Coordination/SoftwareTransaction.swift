@@ -25,6 +25,10 @@ public final class StoreTransaction: Sendable {
     var writes: [[UInt8]: [UInt8]?] = [:]
     /// The keys of `writes` that change their lease, with the new one.
     var leases: [[UInt8]: LeaseID?] = [:]
+    /// The keys that had a lease when they were read.
+    var leased: Set<[UInt8]> = []
+    /// The keys that the transaction has deleted. A later put may drop their lease and their fields.
+    var deleted: Set<[UInt8]> = []
   }
 
   init(_ kv: KV) {
@@ -46,6 +50,7 @@ public final class StoreTransaction: Sendable {
       // A concurrent first read has already fixed another revision.
       if revision == 0, state.revision != result.header.revision { return true }
       state.reads[key] = (keyValue?.modRevision ?? 0, keyValue?.value)
+      if keyValue?.leaseID != nil { state.leased.insert(key) }
       return false
     }
     return isStale ? try await get(key) : keyValue?.value
@@ -57,7 +62,8 @@ public final class StoreTransaction: Sendable {
   }
 
   /// Sets a key when the transaction commits, and attaches it to `lease`, or to no lease if that is
-  /// nil.
+  /// nil. The transaction fails with `invalidArgument` if that would detach a key that it has read from its lease; use
+  /// `update`, or delete the key first.
   public func put(
     _ key: some BytesConvertible,
     _ value: some BytesConvertible,
@@ -77,7 +83,26 @@ public final class StoreTransaction: Sendable {
 
   /// Deletes a key when the transaction commits.
   public func delete(_ key: some BytesConvertible) {
-    state.withLock { $0.writes[key.bytes] = .some(nil) }
+    state.withLock {
+      $0.writes[key.bytes] = .some(nil)
+      $0.deleted.insert(key.bytes)
+    }
+  }
+
+  /// The value that was read from the store, unless the transaction has deleted the key since.
+  func original(of key: [UInt8]) -> [UInt8]? {
+    state.withLock { $0.deleted.contains(key) ? nil : $0.reads[key]?.value }
+  }
+
+  /// Throws if changing a key that expires would make it permanent.
+  func checkLeases() throws(ClientError) {
+    let detached: [UInt8]? = state.withLock { state in
+      state.leased.subtracting(state.deleted).first { state.leases[$0] == .some(nil) }
+    }
+    guard let detached else { return }
+    throw .invalid(
+      "the put would detach \(detached.text) from its lease; use `update` to keep the lease, or `delete` the key first"
+    )
   }
 
   /// The transaction that commits the writes if nothing conflicts with them; nil when nothing was
@@ -129,6 +154,7 @@ extension CallScope {
       let transaction = StoreTransaction(kv)
       do {
         let value = try await body(transaction)
+        try transaction.checkLeases()
         guard let commitment = transaction.commitment(isolation) else { return value }
         if try await kv.commit(commitment).succeeded { return value }
       } catch let error as ClientError where error.code == .compacted {

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletCrypto
 import MartletTLS
 
@@ -39,21 +40,17 @@ extension ClusterCredentials {
 
     /// Reads the content of a key file, ignoring white space. Throws `invalidArgument`.
     public init(privateKey text: String) throws(ClientError) {
-      let digits = text.filter { !$0.isWhitespace }
-      let values = digits.filter(\.isASCII).compactMap(\.hexDigitValue)
-      guard values.count == digits.count, values.count == 2 * SealedBox.keyBytes else {
-        throw Self.invalid
-      }
-      try self.init(
-        bytes: (0..<SealedBox.keyBytes).map { UInt8(values[2 * $0] << 4 | values[2 * $0 + 1]) }
-      )
+      guard let bytes = Hex.decode(text.filter { !$0.isWhitespace }),
+        bytes.count == SealedBox.keyBytes
+      else { throw Self.invalid }
+      try self.init(bytes: bytes)
     }
 
     private init(bytes: [UInt8]) throws(ClientError) {
       guard bytes.contains(where: { $0 != 0 }), let key = SealedBox.publicKey(of: bytes) else {
         throw Self.invalid
       }
-      privateKey = bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+      privateKey = Hex.encode(bytes)
       publicKey = key
     }
 

@@ -48,7 +48,7 @@ extension ClusterCredentials {
     public var expires: Date
     /// Nil unless it is revoked.
     public var revoked: Action?
-    /// Whether it was recorded after its issue, because it comes from Martlet 0.3.0 or from `martlet admin-config`.
+    /// Whether it was recorded after its issue, for example because it comes from `martlet admin-config`.
     public var isDiscovered: Bool
 
     init(_ wire: Martletpb.CertificateRecord) {

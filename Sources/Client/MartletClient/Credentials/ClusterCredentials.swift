@@ -10,9 +10,8 @@ public import Foundation
 /// The client certificates, join tokens and certificate authorities of a cluster that was created by `martlet init`.
 ///
 /// Every call requires the root role. A cluster that was started with etcd's flags rejects them with the gRPC status 9
-/// (failed precondition), and etcd with 12 (unimplemented); the error's code is `other`. Martlet 0.3.0 supports only
-/// issuing certificates and tokens. Calls also throw the common errors of ``ClientError``, and are idempotent unless they say
-/// otherwise.
+/// (failed precondition), and etcd with 12 (unimplemented); the error's code is `other`. Calls also throw the common
+/// errors of ``ClientError``, and are idempotent unless they say otherwise.
 public struct ClusterCredentials: Sendable {
   var scope: CallScope
 
@@ -30,7 +29,7 @@ public struct ClusterCredentials: Sendable {
     public var certificate: String
     /// The authorities that verify the members, in PEM: the content of `ca.pem`.
     public var authorities: String
-    /// The serial number, in hexadecimal; nil if the member runs Martlet 0.3.0.
+    /// The serial number, in hexadecimal.
     public var serial: String?
     public var expires: Date
   }
@@ -40,7 +39,7 @@ public struct ClusterCredentials: Sendable {
     public var header: ResponseHeader
     /// The secret argument of `martlet join`.
     public var token: String
-    /// The ID of the token, and of the member that it admits; nil if the member runs Martlet 0.3.0.
+    /// The ID of the token, and of the member that it admits.
     public var id: MemberID?
     public var expires: Date
 

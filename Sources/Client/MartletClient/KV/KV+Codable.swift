@@ -1,12 +1,6 @@
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// Turns values into bytes and back, for the calls that take and give `Codable` values.
 ///
-/// The default is `PortableJSONCoder` for typed keys, and `JSONValueCoder` elsewhere.
+/// The default is ``PortableJSONCoder``.
 public protocol ValueCoder: Sendable {
   func encode(_ value: some Encodable) throws -> [UInt8]
   func decode<Value: Decodable>(_ type: Value.Type, from bytes: [UInt8]) throws -> Value
@@ -23,25 +17,6 @@ extension ValueCoder {
   }
 }
 
-/// Values as JSON, with sorted keys, so that equal values have equal bytes and can be compared in
-/// transactions. Dates are written as seconds since 2001, which is Foundation's default, and also read in ISO 8601.
-public struct JSONValueCoder: ValueCoder {
-  public init() {}
-
-  public func encode(_ value: some Encodable) throws -> [UInt8] {
-    try PortableJSONCoder(dates: .secondsSince2001).encode(value)
-  }
-
-  public func decode<Value: Decodable>(_ type: Value.Type, from bytes: [UInt8]) throws -> Value {
-    do {
-      return try JSONDecoder().decode(type, from: Data(bytes))
-    } catch {
-      // This also reads dates in ISO 8601, and its errors say more.
-      return try PortableJSONCoder(dates: .secondsSince2001).decode(type, from: bytes)
-    }
-  }
-}
-
 extension KV {
   /// Sets a key to an encoded value; see `put(_:_:lease:returnsPrevious:)`. Throws `invalidArgument`
   /// for a value that cannot be encoded.
@@ -50,7 +25,7 @@ extension KV {
     _ key: some BytesConvertible,
     encoding value: some Encodable,
     lease: LeaseID? = nil,
-    coder: some ValueCoder = JSONValueCoder()
+    coder: some ValueCoder = PortableJSONCoder()
   ) async throws(ClientError) -> PutResult {
     try await put(key, coder.bytes(of: value), lease: lease)
   }
@@ -61,7 +36,7 @@ extension KV {
     _ key: some BytesConvertible,
     as type: Value.Type,
     _ options: RangeOptions = RangeOptions(),
-    coder: some ValueCoder = JSONValueCoder()
+    coder: some ValueCoder = PortableJSONCoder()
   ) async throws(ClientError) -> Value? {
     guard let keyValue = try await get(key, options) else { return nil }
     return try keyValue.decoded(as: type, coder: coder)
@@ -72,7 +47,7 @@ extension KeyValue {
   /// The decoded value. Throws `malformedResponse` for a value that cannot be decoded.
   public func decoded<Value: Decodable>(
     as type: Value.Type,
-    coder: some ValueCoder = JSONValueCoder()
+    coder: some ValueCoder = PortableJSONCoder()
   ) throws(ClientError) -> Value {
     do {
       return try coder.decode(type, from: value)

@@ -27,7 +27,7 @@ extension KeyValueStore {
     _ key: some BytesConvertible,
     as type: Value.Type,
     _ options: RangeOptions = RangeOptions(),
-    coder: some ValueCoder = JSONValueCoder()
+    coder: some ValueCoder = PortableJSONCoder()
   ) async throws(ClientError) -> Value? {
     try await kv.get(key, as: type, options, coder: coder)
   }
@@ -86,7 +86,7 @@ extension KeyValueStore {
     _ key: some BytesConvertible,
     encoding value: some Encodable,
     lease: LeaseID? = nil,
-    coder: some ValueCoder = JSONValueCoder()
+    coder: some ValueCoder = PortableJSONCoder()
   ) async throws(ClientError) -> PutResult {
     try await kv.put(key, encoding: value, lease: lease, coder: coder)
   }

@@ -1,3 +1,5 @@
+import MartletBase
+
 /// Describes values with their bytes as quoted text, and without the names of modules or absent fields.
 enum Readable {
   private static let bytesMax: Int = 256
@@ -40,6 +42,6 @@ enum Readable {
     guard String(validating: bytes, as: UTF8.self) == nil else {
       return String(decoding: shown, as: UTF8.self).debugDescription + rest
     }
-    return "0x" + shown.map { String(0x100 + Int($0), radix: 16).dropFirst() }.joined() + rest
+    return "0x" + Hex.encode(shown) + rest
   }
 }

@@ -34,7 +34,7 @@ extension Cluster {
     public var failure: String?
     /// It has been unreachable for at least this long; nil if it is reachable.
     public var unreachableDuration: Duration?
-    /// Nil if it is unreachable, or runs a release without reports.
+    /// Nil if it does not respond.
     public var status: MemberStatus?
 
     init(_ wire: Martletpb.ObservedMember) {

@@ -3,7 +3,7 @@ import MartletRPC
 
 /// The settings that a Martlet cluster stores for all its members, such as `backup-url` and `quota-backend-bytes`.
 ///
-/// The calls require the root role, and Martlet 0.4.0 or later. They are idempotent, but a repeated change returns its own
+/// The calls require the root role. They are idempotent, but a repeated change returns its own
 /// value as the previous one. Besides the common errors of ``ClientError``, changes throw `invalidArgument` for an invalid
 /// name or value, and `other` if a member's check fails.
 public struct ClusterSettings: Sendable {

@@ -24,7 +24,7 @@ extension PortableJSONCoder {
     public static let fractionalUnixSeconds = DateFormat(form: .fractionalUnixSeconds)
     /// Milliseconds since 1970, as in Java and JavaScript. A date is rounded to whole ones.
     public static let unixMilliseconds = DateFormat(form: .unixMilliseconds)
-    /// Seconds since 2001, as from Foundation and ``JSONValueCoder``. It also reads ``iso8601``.
+    /// Seconds since 2001, as from Foundation's `JSONEncoder`. It also reads ``iso8601``.
     public static let secondsSince2001 = DateFormat(form: .secondsSince2001)
 
     /// A text without an offset, as from Python's `datetime.now().isoformat()`, in the time zone of its writer.

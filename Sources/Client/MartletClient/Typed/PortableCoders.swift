@@ -4,7 +4,7 @@ import FoundationEssentials
 import Foundation
 #endif
 
-/// JSON as other languages expect it, and the default of typed keys: dates in ISO 8601, data in base64, and sorted keys.
+/// JSON as other languages expect it, and the default of all calls: dates in ISO 8601, data in base64, and sorted keys.
 ///
 ///     let jobs = TypedPrefix<Job>("jobs/", coder: .json(dates: .unixSeconds, keys: .snakeCase))
 ///

@@ -63,13 +63,32 @@ extension StoreTransaction {
     return try key.decode(KeyValue(key: key.name, value: bytes))
   }
 
-  /// Sets a key when the transaction commits. Throws `invalidArgument` if the value cannot be encoded.
+  /// Sets a key when the transaction commits. Throws `invalidArgument` if the value cannot be encoded, or if the transaction
+  /// has read a record with fields that `Value` lacks. To drop such fields, delete the key first.
   public func put<Value>(
     _ key: TypedKey<Value>,
     _ value: Value,
     lease: LeaseID? = nil
   ) throws(ClientError) {
+    try checkFields(of: key)
     put(key.name, try key.encode(value), lease: lease)
+  }
+
+  /// Like the typed `put`, for a key that exists and keeps its lease.
+  public func update<Value>(_ key: TypedKey<Value>, _ value: Value) throws(ClientError) {
+    try checkFields(of: key)
+    update(key.name, try key.encode(value))
+  }
+
+  private func checkFields<Value>(of key: TypedKey<Value>) throws(ClientError) {
+    guard let stored = original(of: key.name.bytes),
+      let value = try? key.decode(KeyValue(key: key.name, value: stored)),
+      let kept = try? key.encode(value), kept != stored,
+      let lost = JSONShape(kept).flatMap({ JSONShape(stored)?.field(missingFrom: $0) })
+    else { return }
+    throw .invalid(
+      "the write would drop the field \(lost) of \(key.name); declare it in \(Value.self), or `delete` the key first"
+    )
   }
 
   /// Deletes a key when the transaction commits.

@@ -104,9 +104,8 @@ groups:
 
   - name: martlet-process
     rules:
-      # The second operand of `or`, here and for the quota, is for members up to release 0.6.0.
       - alert: MartletMemoryLow
-        expr: (martlet_store_memory_used_bytes or sum without (holder) (martlet_memory_held_bytes{holder=~"key_index|leases"})) / (martlet_memory_limit_bytes > 0) >= 0.4
+        expr: martlet_store_memory_used_bytes / (martlet_memory_limit_bytes > 0) >= 0.4
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -139,7 +138,7 @@ groups:
   - name: martlet-storage
     rules:
       - alert: MartletQuotaNearlyFull
-        expr: (martlet_store_quota_used_bytes or martlet_store_live_bytes + martlet_store_history_bytes) / (etcd_server_quota_backend_bytes > 0) > 0.8
+        expr: martlet_store_quota_used_bytes / (etcd_server_quota_backend_bytes > 0) > 0.8
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -147,7 +146,7 @@ groups:
           description: Compact the history, delete keys, or raise --quota-backend-bytes.
           runbook: problem-reference.md#quota-low
       - alert: MartletQuotaFull
-        expr: (martlet_store_quota_used_bytes or martlet_store_live_bytes + martlet_store_history_bytes) / (etcd_server_quota_backend_bytes > 0) > 0.95
+        expr: martlet_store_quota_used_bytes / (etcd_server_quota_backend_bytes > 0) > 0.95
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -261,7 +260,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "No member of {{ $labels.job }} uploads the backup."
-          description: The cluster has no leader, the leader has no --backup-url, or the feature level is too low.
+          description: The cluster has no leader, or the leader has no --backup-url.
           runbook: problem-reference.md#backup-not-configured
       - alert: MartletSettingUnusable
         expr: martlet_settings_unusable > 0

@@ -50,6 +50,11 @@ the name {{ $name }} must be a DNS label of at most 52 characters that starts wi
 podLabels and commonLabels cannot change the selector's label {{ $label }}
 {{- end }}
 {{- end }}
+{{- with .Values.persistentVolumeClaimRetentionPolicy }}
+{{- if and .enabled (eq (toString .whenScaled) "Delete") (eq (int $.Values.replicaCount) 0) }}
+replicaCount=0 would delete all data: set persistentVolumeClaimRetentionPolicy.whenScaled=Retain first
+{{- end }}
+{{- end }}
 {{- if not (or .Values.serviceAccount.create .Values.serviceAccount.name) }}
 serviceAccount.create=false requires serviceAccount.name; every pod with that account can join the cluster
 {{- end }}

@@ -42,6 +42,13 @@ rollingUpdate: null
 the StatefulSet {{ include "martlet.name" $ }} runs etcd, which a rolling update cannot replace: first stop it as in bitnami.md
 {{- end }}
 {{- end }}
+{{- $claim := print (include "martlet.name" .) "-snapshotter" }}
+{{- with lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim }}
+{{- $annotations := .metadata.annotations | default dict }}
+{{- if and (eq (get $annotations "meta.helm.sh/release-name") $.Release.Name) (ne (get $annotations "helm.sh/resource-policy") "keep") }}
+the upgrade would delete the snapshots in {{ $claim }}: first run kubectl annotate pvc {{ $claim }} helm.sh/resource-policy=keep
+{{- end }}
+{{- end }}
 {{- $pods := include "martlet.readiness" . }}
 {{- $remaining := trunc (int .Values.replicaCount) $pods }}
 {{- if and $remaining (ne $remaining $pods) (contains "+" $pods) (le (replace "-" "" $remaining | len | mul 2) (len $remaining)) }}

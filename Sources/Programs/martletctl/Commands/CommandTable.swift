@@ -7,7 +7,7 @@ import MartletProto
 enum CommandTable {
   static let all: [Command] =
     GetCommand.all + KeyCommands.all + TxnCommand.all + WatchCommand.all + LeaseCommands.all
-    + InviteCommand.all
+    + InviteCommand.all + CanStopCommand.all
     + MemberCommands.all + EndpointCommands.all + MaintenanceCommands.all + SnapshotCommands.all
     + ResolveCommand.all
     + UserCommands.all + RoleCommands.all + AuthCommands.all + LockCommand.all + ElectCommand.all
@@ -57,6 +57,16 @@ extension Invocation {
       throw Failure.badArguments("\(command.name) takes at most one \(name)")
     }
     return arguments.isEmpty ? [] : bytes(0)
+  }
+
+  /// Throws if arguments would be left over. etcdctl ignores them, and so stores or selects something else.
+  func checkArguments(countMax: Int) throws(Failure) {
+    guard arguments.count > countMax else { return }
+    var failure = Failure.badArguments(
+      "\(command.name) takes at most \(countMax) arguments, but has \(arguments.count)"
+    )
+    failure.detail = "put a key or a value that has spaces in quotes"
+    throw failure
   }
 
   /// The only argument. Throws `complaint` when there is not exactly one.

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletJSON
 import MartletKeyTools
 import MartletProto
@@ -9,7 +10,7 @@ extension ChangeText {
     let lease = change.oldLease
     let note: String?
     switch change.lifetime {
-    case .expired: return Array("! ".utf8) + key + Array(" is skipped: its lease has expired".utf8)
+    case .expired: return Array("! ".utf8) + key + Array(" is skipped: it had a lease".utf8)
     case .unchanged: note = lease.map { "keeps lease \($0)" }
     case .newLease(let seconds):
       note = "gets a new lease of \(seconds) s" + (lease.map { " in place of lease \($0)" } ?? "")
@@ -27,7 +28,7 @@ extension ChangeText {
     if !isSkipped { fields.append(("new", .bytes(change.entry.value))) }
     if let lease = change.oldLease { fields.append(("old_lease", .string(lease))) }
     switch change.lifetime {
-    case .expired: fields.append(("skipped", .string("its lease has expired")))
+    case .expired: fields.append(("skipped", .string("it had a lease")))
     case .unchanged: if let lease = change.oldLease { fields.append(("new_lease", .string(lease))) }
     case .newLease(let seconds): fields.append(("new_ttl", .integer(seconds)))
     }
@@ -41,6 +42,6 @@ extension KeyImport.Change {
   /// The ID of the key's current lease in hexadecimal; nil when it has none.
   fileprivate var oldLease: String? {
     guard let lease = old?.lease, lease != 0 else { return nil }
-    return GoText.hex16(UInt64(bitPattern: lease))
+    return Hex.encode(lease)
   }
 }

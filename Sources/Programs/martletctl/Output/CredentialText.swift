@@ -78,14 +78,7 @@ enum CredentialText {
 
   /// Left-aligned columns without a frame.
   static func columns(_ table: TextTable, indent: String = "") -> String {
-    let rows = [table.headings] + table.rows
-    let widths = table.headings.indices.dropLast().map { column in
-      rows.map { $0[column].count }.max() ?? 0
-    }
-    return rows.map { row in
-      let padded = zip(row, widths).map { $0 + String(repeating: " ", count: $1 - $0.count) }
-      return indent + (padded + row.suffix(1)).joined(separator: "  ")
-    }.joined(separator: "\n")
+    Columns.lines([table.headings] + table.rows).map { indent + $0 }.joined(separator: "\n")
   }
 
   // MARK: JSON

@@ -53,10 +53,4 @@ enum GoText {
   static func quoted(_ text: String) -> String { KeyText.quoted(RawText.bytes(text)) }
 
   static func quoted(_ bytes: [UInt8]) -> [UInt8] { Array(KeyText.quoted(bytes).utf8) }
-
-  /// Formats a number with sixteen hexadecimal digits, as lease IDs are printed.
-  static func hex16(_ value: UInt64) -> String {
-    let digits = String(value, radix: 16)
-    return String(repeating: "0", count: 16 - digits.count) + digits
-  }
 }

@@ -138,7 +138,7 @@ struct HistoryPrinter {
       ]
       if let decoded { fields.append(("decoded", .bytes(decoded))) }
       if pair.lease != 0 {
-        fields.append(("lease", .string(GoText.hex16(UInt64(bitPattern: pair.lease)))))
+        fields.append(("lease", .string(Hex.encode(pair.lease))))
       }
     case .delete:
       fields.append(("type", .string("DELETE")))

@@ -125,14 +125,7 @@ struct LoadText {
 
   /// Aligns the figures to the right. The name comes last, where its length does not matter.
   static func columns(_ table: TextTable) -> [String] {
-    let rows = [table.headings] + table.rows
-    let widths = table.headings.indices.dropLast().map { column in
-      rows.map { $0[column].count }.max() ?? 0
-    }
-    return rows.map { row in
-      let figures = zip(row, widths).map { String(repeating: " ", count: $1 - $0.count) + $0 }
-      return (figures + row.suffix(1)).joined(separator: "  ")
-    }
+    Columns.lines([table.headings] + table.rows, aligned: .right)
   }
 
   /// With one decimal below 10.

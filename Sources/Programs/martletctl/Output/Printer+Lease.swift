@@ -1,3 +1,4 @@
+import MartletBase
 import MartletJSON
 import MartletProto
 import MartletTerminal
@@ -17,7 +18,7 @@ extension Printer {
       $0.add("ID", response.id)
       $0.add("TTL", response.ttl)
     } simple: {
-      let id = GoText.hex16(UInt64(bitPattern: response.id))
+      let id = Hex.encode(response.id)
       print("lease \(id) granted with TTL(\(response.ttl)s)")
     }
   }
@@ -39,7 +40,7 @@ extension Printer {
       $0.add("GrantedTTL", response.grantedTTL)
       for key in response.keys { $0.add("Key", quoted: key) }
     } simple: {
-      let id = GoText.hex16(UInt64(bitPattern: response.id))
+      let id = Hex.encode(response.id)
       guard response.grantedTTL != 0 || response.ttl != -1 else {
         return print("lease \(id) already expired")
       }
@@ -64,7 +65,7 @@ extension Printer {
       for lease in response.leases { $0.add("ID", lease.id) }
     } simple: {
       print("found \(response.leases.count) leases")
-      for lease in response.leases { print(GoText.hex16(UInt64(bitPattern: lease.id))) }
+      for lease in response.leases { print(Hex.encode(lease.id)) }
     }
   }
 
@@ -80,7 +81,7 @@ extension Printer {
       $0.add("ID", response.id)
       $0.add("TTL", response.ttl)
     } simple: {
-      let id = GoText.hex16(UInt64(bitPattern: response.id))
+      let id = Hex.encode(response.id)
       print("lease \(id) keepalived with TTL(\(response.ttl))")
     }
   }

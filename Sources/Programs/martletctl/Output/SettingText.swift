@@ -25,16 +25,7 @@ enum SettingText {
   /// The table without borders.
   static func lines(_ list: ClusterSettings.List) -> [String] {
     let table: TextTable = table(list)
-    let rows: [[String]] = [table.headings] + table.rows
-    let widths: [Int] = table.headings.indices.dropLast().map { column in
-      rows.map { $0[column].count }.max() ?? 0
-    }
-    return rows.map { row in
-      let cells: [String] = zip(row, widths).map {
-        $0 + String(repeating: " ", count: $1 - $0.count)
-      }
-      return (cells + row.suffix(1)).joined(separator: "  ")
-    }
+    return Columns.lines([table.headings] + table.rows)
   }
 
   /// About the members that do not follow `settings`, and those that have not responded.

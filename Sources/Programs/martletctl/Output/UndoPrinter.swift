@@ -1,4 +1,5 @@
 import Glibc
+import MartletBase
 import MartletJSON
 import MartletKeyTools
 import MartletProto
@@ -120,7 +121,7 @@ final class UndoPrinter {
 
   private static func lease(_ pair: Mvccpb.KeyValue?) -> String? {
     guard let lease = pair?.lease, lease != 0 else { return nil }
-    return GoText.hex16(UInt64(bitPattern: lease))
+    return Hex.encode(lease)
   }
 
   private static func json(_ change: UndoChange) -> JSONValue {

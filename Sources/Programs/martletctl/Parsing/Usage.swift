@@ -1,3 +1,4 @@
+import MartletBase
 import MartletCredentials
 import MartletFlags
 
@@ -14,9 +15,9 @@ enum Usage {
 
   static func text(ofGroup words: [String], _ commands: [Command]) -> String {
     let rows = commands.filter { $0.path.starts(with: words) }.map { command in
-      ("\t" + command.path.dropFirst(words.count).joined(separator: " "), command.summary)
-    }.sorted { $0.0 < $1.0 }
-    let list = HelpLayout.columns(rows, gap: 2)
+      ["\t" + command.path.dropFirst(words.count).joined(separator: " "), command.summary]
+    }.sorted { $0[0] < $1[0] }
+    let list = Columns.lines(rows).joined(separator: "\n")
     let name = (["martletctl"] + words).joined(separator: " ")
     let about = words.first.map(summary(ofGroup:)) ?? "Command-line client for Martlet and etcd"
     let flags = GlobalFlags.all + (words.isEmpty ? [GlobalFlags.version] : [])

@@ -13,6 +13,15 @@ enum ChildProcess {
   /// The lock is held while a child is started, because it can already produce output that makes someone send a signal.
   static let state = Mutex(State())
 
+  /// The descriptors that this program got from its parent. Only these pass on to a child. `main` reads it first.
+  static let inheritedDescriptors: Set<Int32> = openDescriptors()
+
+  private static func openDescriptors() -> Set<Int32> {
+    var entries: [pollfd] = (0..<FD_SETSIZE).map { pollfd(fd: $0, events: 0, revents: 0) }
+    _ = poll(&entries, nfds_t(entries.count), 0)
+    return Set(entries.filter { $0.revents != Int16(POLLNVAL) }.map(\.fd))
+  }
+
   static var isRunning: Bool { state.withLock { !$0.running.isEmpty } }
 
   /// Sends SIGTERM to the running children.
@@ -61,6 +70,10 @@ enum ChildProcess {
     environment: [String],
     redirecting descriptors: [Int32: Int32] = [:]
   ) throws -> pid_t {
+    // SwiftNIO does not mark its own, so the child would have the authenticated connection.
+    for own in openDescriptors().subtracting(inheritedDescriptors) {
+      _ = fcntl(own, F_SETFD, FD_CLOEXEC)
+    }
     let (child, result) = state.withLock { state in
       let started = Subprocess.start(
         words.map { RawText.copy($0) },

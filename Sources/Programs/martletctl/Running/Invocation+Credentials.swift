@@ -22,7 +22,7 @@ extension Invocation {
         guard error.isUnimplemented else { throw error }
         throw Failure(
           .error,
-          "this endpoint manages no credentials; connect without a proxy to a member that runs Martlet 0.4.0 or later"
+          "this endpoint manages no credentials; connect without a proxy to a member that runs Martlet"
         )
       }
     }

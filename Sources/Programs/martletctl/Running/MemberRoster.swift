@@ -1,4 +1,5 @@
 import MartletClient
+import MartletHealth
 import MartletKeyTools
 import MartletProto
 
@@ -20,6 +21,14 @@ struct MemberRoster {
       members = response.members.map { Martletpb.ListedMember(member: $0) }
       header = response.header
     }
+  }
+
+  /// Only the IDs and the names.
+  init(_ cluster: ClusterView) {
+    members = cluster.members.map {
+      Martletpb.ListedMember(member: .init(id: $0.id, name: $0.name))
+    }
+    header = nil
   }
 
   /// Adds Martlet's own properties to the members of one of etcd's responses.

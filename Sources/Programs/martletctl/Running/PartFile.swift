@@ -2,9 +2,9 @@ import MartletFiles
 
 /// An output file that the user has named, with the temporary name and the error messages of `etcdctl snapshot save`.
 ///
-/// A regular file is replaced atomically. A device, a FIFO and the standard output are written directly.
+/// A regular file is replaced atomically. A device, a FIFO and the standard output, which `-` names, are written directly.
 struct PartFile {
-  private let path: String
+  let path: String
   /// Nil when the path is written directly.
   private let file: AtomicFile?
   /// Nil for the standard output.
@@ -13,7 +13,7 @@ struct PartFile {
   /// Throws `Failure` when the file cannot be created.
   init(_ path: String) throws {
     self.path = path
-    if Files.isLink(path, toDescriptor: 1) {
+    if path == "-" || Files.isLink(path, toDescriptor: 1) {
       file = nil
       output = nil
     } else if Files.isSpecial(path) {
@@ -38,6 +38,13 @@ struct PartFile {
   }
 
   func discard() { file?.discard() }
+
+  /// Leaves a regular file as it is, and returns another one beside it. Anything else is returned unchanged.
+  func setAside(suffix: String) throws -> PartFile {
+    guard file != nil else { return self }
+    discard()
+    return try PartFile(path + suffix)
+  }
 
   /// Prints a message where it does not mix with the file's content.
   func confirm(_ message: String) {

@@ -9,7 +9,7 @@ enum PasswordPrompt {
   /// Asks only once per process for each prompt, even when several clients are made.
   static func once(_ prompt: String) throws -> String {
     if let answer = answers.withLock({ $0[prompt] }) { return answer }
-    // Earlier releases stored a new password with U+FFFD in place of invalid UTF-8.
+    // A login needs UTF-8, and a stored password may have U+FFFD in place of other bytes.
     let answer = String(decoding: RawText.bytes(try ask(prompt)), as: UTF8.self)
     answers.withLock { $0[prompt] = answer }
     return answer

@@ -23,6 +23,9 @@ enum PrivateFiles {
   /// Writes all files before it replaces any, so that a full disk leaves the old ones intact. Without `commits`, it
   /// only finds out whether they can be written.
   static func write(_ files: [Content], commits: Bool = true) throws(Failure) {
+    guard !files.contains(where: { $0.path == "-" }) else {
+      throw Failure.badArguments("credentials need a file, and are not printed")
+    }
     do throws(FileError) {
       var written: [AtomicFile] = []
       for (path, text, mode) in files {

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletCrypto
 import MartletFiles
 
@@ -14,13 +15,15 @@ struct RecoveryKeyFile {
     guard !path.isEmpty else {
       throw Failure.badArguments("the name of the recovery key's file is empty")
     }
+    guard path != "-" else {
+      throw Failure.badArguments("the recovery key needs a file, and is not printed")
+    }
     self.path = path
     isNew = !Files.isTaken(path)
     let text: String
     do {
       if isNew {
-        let bytes = (0..<SealedBox.keyBytes).map { _ in Int.random(in: 0x100...0x1ff) }
-        let digits = bytes.map { String($0, radix: 16).dropFirst() }.joined()
+        let digits = Hex.encode((0..<SealedBox.keyBytes).map { _ in UInt8.random(in: 0 ... .max) })
         let file = try AtomicFile.replacing(path, suffix: ".part", permissions: 0o600)
         try file.temporary.write(Array("\(digits)\n".utf8))
         try file.commit(.ifPossible)
@@ -31,12 +34,8 @@ struct RecoveryKeyFile {
     }
     let lines: [Substring] = text.split(whereSeparator: \.isNewline)
     let digits: [Character] = lines.flatMap { $0.prefix { $0 != "#" } }.filter { !$0.isWhitespace }
-    let values = digits.compactMap(\.hexDigitValue)
-    guard values.count == digits.count, values.count == 2 * SealedBox.keyBytes,
-      values.contains(where: { $0 != 0 }),
-      let key = SealedBox.publicKey(
-        of: (0..<SealedBox.keyBytes).map { UInt8(values[2 * $0] << 4 | values[2 * $0 + 1]) }
-      )
+    guard let bytes = Hex.decode(String(digits)), bytes.count == SealedBox.keyBytes,
+      bytes.contains(where: { $0 != 0 }), let key = SealedBox.publicKey(of: bytes)
     else {
       throw Failure.badArguments(
         "\(path) does not contain a key of 64 hexadecimal digits; name a new file to generate one"

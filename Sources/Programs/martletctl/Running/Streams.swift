@@ -51,9 +51,9 @@ enum Streams {
   }
 }
 
-/// Reads lines from standard input, decoded by `TextDecoder`.
+/// Reads lines from standard input, decoded by `EditedFile`. Input in UTF-16 is read to its end first.
 struct InputLines {
-  private var decoder = TextDecoder()
+  private var isAtStart = true
   private var buffer: [UInt8] = []
   private var isAtEnd = false
 
@@ -81,11 +81,17 @@ struct InputLines {
       }
       let piece = Self.read(Self.pieceBytes)
       isAtEnd = piece.isEmpty
-      do throws(TextDecoder.Damage) {
-        buffer += try decoder.decode(piece, isLast: isAtEnd)
-      } catch {
-        throw Failure(.invalidInput, error.description)
-      }
+      buffer += isAtStart ? try Self.decoded(start: piece) : piece
+      isAtStart = false
+    }
+  }
+
+  private static func decoded(start: [UInt8]) throws -> [UInt8] {
+    let rest: [UInt8] = EditedFile.isUTF16(start) ? try all(bytesMax: lineBytesMax) : []
+    do throws(EditedFile.Failure) {
+      return try EditedFile.decoded(start + rest)
+    } catch {
+      throw Failure(.invalidInput, "standard input: \(error)")
     }
   }
 

@@ -112,16 +112,6 @@ extension PublicCalls {
     await call("Elections.leaders") {
       try expect(await first(client.elections.leaders(of: "app/data")) != nil)
     }
-    await call("Elections.observe") {
-      try await first((client.elections as any Observing).observe("app/data"))
-    }
     await call("Client.connectionStates") { try await first(client.connectionStates) }
   }
 }
-
-/// Reaches a deprecated call without a warning.
-private protocol Observing {
-  func observe(_ name: some BytesConvertible) -> Elections.Observation
-}
-
-extension Elections: Observing {}

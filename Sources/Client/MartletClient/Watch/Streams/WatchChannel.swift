@@ -168,7 +168,7 @@ extension CallScope {
       }
       guard created.canceled, created.compactRevision == 0 else { return (channel, created) }
       let refusal = ClientError(reason: created.cancelReason, endpoint: nil)
-      // Older servers also return this error for an expired token.
+      // Older releases of etcd also return this error for an expired token.
       if refusal.code == .permissionDenied, mayHaveStaleToken {
         mayHaveStaleToken = false
         throw RPCError(

@@ -8,6 +8,7 @@ import MartletTerminal
 enum MirrorCommand {
   static let flags =
     [
+      Flag("delete", .bool, "", "First delete the destination's keys that the source lacks"),
       Flag(
         "dest-cacert",
         "CA bundle for verifying the destination's certificates",
@@ -25,6 +26,7 @@ enum MirrorCommand {
       Flag("dest-prefix", .string, "", "Prefix that replaces --prefix at the destination"),
       Flag("dest-user", .string, "", "User at the destination, as name[:password]"),
       Flag("max-txn-ops", .integer, "128", "Maximum number of operations per transaction"),
+      Flag("merge", .bool, "", "Keep the destination's keys that the source lacks"),
       Flag("no-dest-prefix", .bool, "", "Strip --prefix from the keys at the destination"),
       Flag("prefix", .string, "", "Mirror only the keys with this prefix"),
     ] + start.all
@@ -56,6 +58,7 @@ enum MirrorCommand {
         "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one"
       )
     }
+    let surplus: Surplus = try surplus(flags)
     let prefix = RawText.bytes(flags["prefix"])
     var replacement = RawText.bytes(flags["dest-prefix"])
     if replacement.isEmpty, !flags.bool("no-dest-prefix") { replacement = prefix }
@@ -77,11 +80,25 @@ enum MirrorCommand {
         ),
         prefix: prefix,
         replacement: replacement,
+        surplus: surplus,
         operationsMax: max(1, Int(flags.integer("max-txn-ops"))),
         showsProgress: invocation.showsProgress
       )
       try await mirror.run(from: try await point.startRevision(source))
     }
+  }
+
+  /// What a new copy does with the destination's keys that the source lacks.
+  private enum Surplus {
+    case refuse, delete, keep
+  }
+
+  private static func surplus(_ flags: FlagValues) throws(Failure) -> Surplus {
+    guard flags.bool("delete") else { return flags.bool("merge") ? .keep : .refuse }
+    if flags.bool("merge") || flags.integer("rev") != 0 || flags.isSet("at") {
+      throw Failure.badArguments("`--delete` cannot be used with `--merge`, `--rev` or `--at`")
+    }
+    return .delete
   }
 
   private static func patient(_ connection: Connection, _ name: String) -> Connection {
@@ -119,6 +136,7 @@ enum MirrorCommand {
     let prefix: [UInt8]
     /// Replaces `prefix` in the keys at the destination.
     let replacement: [UInt8]
+    let surplus: Surplus
     let operationsMax: Int
     let showsProgress: Bool
 
@@ -147,8 +165,26 @@ enum MirrorCommand {
           "created the key \(KeyText.quoted(key)) at the destination, which cancels a write that had no response"
         )
       }
+      let check = MirrorCheck(
+        source: source,
+        prefix: prefix,
+        destination: destination,
+        replacement: replacement
+      )
+      let current: Int64 = try await check.checkOverlap(isDeleting: surplus == .delete)
+      guard revision <= current + 1 else {
+        throw Failure(.error, "revision \(revision) is in the future: the source is at \(current)")
+      }
       var next = revision
-      if next == 0 { next = try await copyAll(&writer, counter) + 1 }
+      if next == 0 {
+        switch surplus {
+        case .refuse: try await check.refuseSurplus(at: current)
+        case .delete: try await check.deleteSurplus(at: current, &writer)
+        case .keep: break
+        }
+        try await copyAll(at: current, &writer, counter)
+        next = current + 1
+      }
       let range: KeyRange = prefix.isEmpty ? .all : .prefix(prefix)
       let watch = try await source.client.retrying(onFailure: source.onOutage) {
         () async throws(ClientError) in
@@ -176,26 +212,24 @@ enum MirrorCommand {
 
     private func target(_ key: [UInt8]) -> [UInt8] { replacement + key.dropFirst(prefix.count) }
 
-    /// Copies the existing keys. Returns the revision at which they were read.
-    private func copyAll(_ writer: inout MirrorWriter, _ counter: Counter) async throws -> Int64 {
+    private func copyAll(
+      at revision: Int64,
+      _ writer: inout MirrorWriter,
+      _ counter: Counter
+    ) async throws {
       let progress = ProgressBar("copying", in: .items, isWanted: showsProgress)
       defer { progress.abandon() }
-      var revision: Int64 = 0
       var total: Int64 = 0
-      var pages = KeyPages<Etcdserverpb.RangeResponse>(source, prefix: prefix)
+      var pages = KeyPages<Etcdserverpb.RangeResponse>(source, prefix: prefix, revision: revision)
       // A page that is sized for small values must not overflow when large ones follow.
       pages.keysMax = 1000
       for try await page in pages {
-        if revision == 0 {
-          revision = page.revision
-          total = page.count
-        }
+        total = max(total, page.count)
         try await writer.write(page.kvs.map { put($0.key, $0.value) })
         counter.add(page.kvs.count)
         progress.show(UInt64(counter.count), of: UInt64(max(0, total)))
       }
       progress.finish()
-      return revision
     }
   }
 }

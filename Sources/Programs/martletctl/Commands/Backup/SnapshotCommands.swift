@@ -8,7 +8,13 @@ import MartletTerminal
 /// `snapshot ...`.
 enum SnapshotCommands {
   static let restoreFlags = [
-    Flag("bump-revision", .integer, "0", "Increase the revision by this amount"),
+    Flag(
+      "bump-revision",
+      .integer,
+      "0",
+      "Increase the revision by this amount instead of by the clock"
+    ),
+    Flag("keep-revision", .bool, "", "Do not raise the revision, and keep the history"),
     Flag("data-dir", "Data directory to create", values: .files),
     Flag(
       "initial-advertise-peer-urls",
@@ -40,6 +46,9 @@ enum SnapshotCommands {
       path: ["snapshot", "save"],
       usage: "<filename>",
       summary: "Save a snapshot of a member's database to a file",
+      flags: [
+        Flag("allow-stale", .bool, "", "Succeed even if the member has no quorum")
+      ],
       takesFiles: true,
       run: save
     ),
@@ -64,6 +73,11 @@ enum SnapshotCommands {
 
   private static func save(_ invocation: Invocation) async throws {
     let path = try invocation.onlyArgument(or: "snapshot save expects one argument")
+    if path == "-", Streams.isTerminal(1) {
+      throw Failure.badArguments(
+        "a snapshot is not printed on a terminal; name a file, or use a pipe"
+      )
+    }
     let endpoints = try await invocation.endpointsForOneMember()
     guard endpoints.count == 1 else {
       let list = endpoints.joined(separator: " ")
@@ -73,12 +87,38 @@ enum SnapshotCommands {
       )
     }
     let file = try PartFile(path)
-    let connection = try await invocation.connect(to: endpoints)
-    let warning = await stalenessWarning(endpoints[0], connection)
+    try await invocation.withConnection(to: endpoints) { connection in
+      let endpoint: String = endpoints[0]
+      let doubt: String? = await staleness(of: endpoint, connection)
+      guard let reason = doubt, !invocation.flags.bool("allow-stale") else {
+        try await download(from: endpoint, to: file, connection, invocation)
+        if let doubt { Streams.warn("Warning: the snapshot may be stale: \(doubt)") }
+        return file.confirm("Snapshot saved at \(path)")
+      }
+      // It may be older than the file that it would replace, but also all that is left of a cluster.
+      let aside: PartFile = try file.setAside(suffix: staleSuffix)
+      try await download(from: endpoint, to: aside, connection, invocation)
+      let place: String = aside.path == path ? "" : "it was saved at \(aside.path) instead; "
+      throw Failure(
+        .error,
+        "the snapshot may be stale: \(reason)",
+        detail: "\(place)add --allow-stale to accept such a snapshot"
+      )
+    }
+  }
+
+  private static let staleSuffix: String = ".stale"
+
+  private static func download(
+    from endpoint: String,
+    to file: PartFile,
+    _ connection: Connection,
+    _ invocation: Invocation
+  ) async throws {
     let progress = ProgressBar("saving", in: .bytes, isWanted: invocation.showsProgress)
     do {
       var written: UInt64 = 0
-      for try await piece in connection.client.maintenance.snapshot(of: endpoints[0]) {
+      for try await piece in connection.client.maintenance.snapshot(of: endpoint) {
         try file.write(piece.bytes)
         written += UInt64(piece.bytes.count)
         progress.show(written, of: written + piece.remainingBytes)
@@ -88,30 +128,19 @@ enum SnapshotCommands {
     } catch {
       progress.abandon()
       file.discard()
-      await connection.client.close()
       if let error = error as? ClientError { throw Failure(error, .interrupted) }
       throw error
     }
-    await connection.client.close()
-    if let warning { Streams.warn(warning) }
-    file.confirm("Snapshot saved at \(path)")
   }
 
-  /// Nil when the member has applied every acknowledged write. The snapshot is saved either way, because it may be
-  /// all that is left of a cluster.
-  private static func stalenessWarning(
-    _ endpoint: String,
-    _ connection: Connection
-  ) async -> String? {
+  /// Why the member may lack acknowledged writes; nil if it has applied them all.
+  private static func staleness(of endpoint: String, _ connection: Connection) async -> String? {
     do throws(ClientError) {
       try await connection.confirmQuorum(at: endpoint)
       return nil
     } catch {
-      if error.kind == .readAtStandby {
-        return "Warning: the snapshot may be stale: \(endpoint) is a standby"
-      }
-      return
-        "Warning: the snapshot may be stale: \(endpoint) could not confirm with a quorum that it is up to date (\(error.goText))"
+      if error.kind == .readAtStandby { return "\(endpoint) is a standby" }
+      return "\(endpoint) could not confirm with a quorum that it is up to date (\(error.goText))"
     }
   }
 

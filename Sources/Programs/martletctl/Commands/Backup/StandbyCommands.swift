@@ -20,6 +20,7 @@ enum StandbyCommands {
       usage: "[options]",
       summary: "Make a standby a writable cluster of one member",
       flags: [
+        Flag("allow-running-primary", .bool, "", "Promote even if the primary runs, as in a drill"),
         Flag("force", .bool, "", "Promote even if the rest of the backup cannot be read"),
         Flag("keep-revision", .bool, "", "Do not raise the revision, and keep the history"),
         Confirmation.flag,
@@ -29,9 +30,6 @@ enum StandbyCommands {
     ),
   ]
 
-  /// A backup with a change that is younger than this suggests that the primary is running. Afterwards, the
-  /// standby itself reports the missing heartbeat.
-  private static let recentMilliseconds: Int64 = 75_000
   /// How long the promoted member may take to restart, unless `--command-timeout` is set.
   private static let restartTimeout = Duration.seconds(300)
   /// A wait that lasts longer than this is explained.
@@ -57,23 +55,12 @@ enum StandbyCommands {
       } else {
         Streams.warn(summary(before))
       }
-      let latest = max(before.available?.time ?? 0, before.applied?.time ?? 0)
-      if !before.warning.isEmpty {
-        Streams.warn("Warning: \(printable(before.warning)).")
-      } else if Timestamp.now.milliseconds - latest < recentMilliseconds {
-        Streams.warn(
-          "Warning: the backup has changed recently, so the primary may still be running. Stop it "
-            + "first: its later writes will not reach this member."
-        )
-      }
+      if !before.warning.isEmpty { Streams.warn("Warning: \(printable(before.warning)).") }
       if !invocation.flags.bool("yes") {
         try await Confirmation.require("Promote this standby for good?", for: "the promotion")
       }
       let interruption = TerminationSignal()
       let response = try await decide(connection, invocation, interruption)
-      if response.report?.available?.index ?? 0 > before.available?.index ?? .max {
-        Streams.warn("Warning: the backup is still growing, so the primary seems to be running.")
-      }
       if let warning = response.report?.warning, !warning.isEmpty, warning != before.warning {
         Streams.warn("Warning: \(printable(warning)).")
       }
@@ -144,7 +131,8 @@ enum StandbyCommands {
     let flags = invocation.flags
     let request = Martletpb.PromoteRequest(
       force: flags.bool("force"),
-      keepRevision: flags.bool("keep-revision")
+      keepRevision: flags.bool("keep-revision"),
+      allowRunningPrimary: flags.bool("allow-running-primary")
     )
     let deadline = flags.isSet("command-timeout") ? invocation.timeout : nil
     do {
@@ -165,6 +153,8 @@ enum StandbyCommands {
       var failure = explained(error)
       if error.kind == .backupUnreadable {
         failure.detail = "to promote the standby with the data that it has, add --force"
+      } else if error.kind == .primaryRuns {
+        failure.detail = "stop it first; for two writable clusters, add --allow-running-primary"
       }
       throw failure
     }

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletClient
 import MartletFlags
 import MartletKeyTools
@@ -74,7 +75,7 @@ enum LeaseCommands {
     let id = try id(invocation, needs: "1 argument")
     do {
       let response = try await invocation.call(API.leaseRevoke, .init(id: id))
-      let text = "lease \(GoText.hex16(UInt64(bitPattern: id))) revoked"
+      let text = "lease \(Hex.encode(id)) revoked"
       invocation.printer.confirm(response, text, header: response.header)
     } catch let error as ClientError {
       throw failure(to: "revoke", error)
@@ -115,7 +116,7 @@ enum LeaseCommands {
         } catch {
           if isOnce { throw Failure(error, .badConnection) }
           if error.code == .leaseNotFound {
-            let text = GoText.hex16(UInt64(bitPattern: id))
+            let text = Hex.encode(id)
             Streams.print("lease \(text) expired or revoked.")
             return
           }

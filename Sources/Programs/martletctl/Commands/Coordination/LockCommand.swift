@@ -46,16 +46,17 @@ enum LockCommand {
     try await connection.client.withLock(RawText.bytes(name), ttl: ttl) { lock in
       let held = lock.key
       guard command.isEmpty else {
-        let end = try await ChildProcess.supervise(
+        let end: ChildProcess.End = try await LockGuard.run(
           command,
           environment: [
             "ETCD_LOCK_KEY=\(RawText.text(held.key))",
             "ETCD_LOCK_REV=\(held.fencingToken)",
-          ]
+          ],
+          holding: lock.lease
         )
         // After a loss, `withLock` reports that instead.
         if let failure = end.failure, !lock.lease.isLost {
-          throw Failure(status: end.status, failure)
+          throw Failure(status: end.status, end.isBySignal ? failure : nil)
         }
         return
       }

@@ -44,7 +44,7 @@ enum FileCommands {
         ),
         Flag(
           "leased",
-          "Keys with a lease in etcdctl's output: skip, or permanent to import them without it",
+          "Keys that had a lease: skip, renew for those of an export, or permanent for those of etcdctl's output",
           values: .words(ImportOptions.Leased.allCases.map(\.rawValue))
         ),
         Flag(
@@ -145,30 +145,37 @@ enum FileCommands {
     let isDryRun = invocation.flags.bool("dry-run")
     let changes = ChangeText(printer: invocation.printer, usesColour: Streams.usesColour)
     try await invocation.withKeys { connection in
-      var run = KeyImport(connection, isDryRun: isDryRun)
+      var dryRun = KeyImport(connection, options, isDryRun: true)
+      var run = KeyImport(connection, options, isDryRun: false)
       do {
         let isBarWanted = invocation.showsProgress && !isDryRun
-        try await LongWork.run("importing", isWanted: isBarWanted) { work in
+        try await LongWork.run("checking", isWanted: isBarWanted) { work in
           guard isDryRun else {
-            return try await apply(EntryReader(file, options), &run, of: total, work) { _ in }
+            return try await apply(EntryReader(file, options), &dryRun, of: total, work) { _ in }
           }
           try await ListPrinter.print(invocation.format) { list in
-            try await apply(EntryReader(file, options), &run, of: total, work) { change in
+            try await apply(EntryReader(file, options), &dryRun, of: total, work) { change in
               try list.add(ChangeText.json(change), lines: changes.lines(change))
             }
           }
         }
+        try await dryRun.finishCheck()
+        if !isDryRun {
+          try await LongWork.run("importing", isWanted: isBarWanted) { work in
+            guard try await !run.writeAtOnce(after: dryRun) else { return }
+            try await apply(EntryReader(file, options), &run, of: total, work) { _ in }
+          }
+        }
       } catch {
-        guard !isDryRun else { throw error }
-        throw Failure(writing: error).adding(
-          "\(run.writtenCount) of \(total) keys were written"
-        )
+        let failure = Failure(writing: error)
+        throw isDryRun
+          ? failure : failure.adding("\(run.writtenCount) of \(total) keys were written")
       }
-      let counts = run.counts
+      let counts: KeyImport.Counts = isDryRun ? dryRun.counts : run.counts
       if counts.expired > 0 {
         Streams.warn(
-          "Warning: \(counts.expired) keys are skipped because their lease has expired; "
-            + "to import such a key, add a `ttl` to it in the file or remove its `lease`"
+          "Warning: \(counts.expired) keys are skipped because they had a lease; to import such keys, "
+            + "add --leased renew for those with a `ttl`, or remove their `lease` in the file"
         )
       }
       guard invocation.format != .json else { return }

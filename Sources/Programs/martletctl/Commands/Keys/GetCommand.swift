@@ -164,6 +164,7 @@ enum GetCommand {
         "get command needs one argument as key and an optional argument as range_end"
       )
     }
+    try invocation.checkArguments(countMax: 2)
     if flags.bool("keys-only"), flags.bool("count-only") {
       throw Failure.badArguments(
         "`--keys-only` and `--count-only` cannot be set at the same time, choose one"

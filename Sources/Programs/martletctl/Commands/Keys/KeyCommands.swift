@@ -1,3 +1,4 @@
+import Glibc
 import MartletFlags
 import MartletKeyTools
 import MartletProto
@@ -52,11 +53,14 @@ enum KeyCommands {
   ]
 
   static let deleteFlags = [
+    Flag("allow-empty", .bool, "", "Confirm that an empty key selects all keys"),
     Flag("from-key", .bool, "", "Select all keys greater than or equal to the given key"),
     Flag("prefix", .bool, "", "Select all keys with the given prefix"),
     Flag("prev-kv", .bool, "", "Print the deleted key-value pairs"),
-    Flag("range", .bool, "", "Accepted for compatibility; range_end alone selects a range"),
+    Flag("range", .bool, "", "Confirm that a second argument is the end of a range"),
   ]
+
+  private static let rangePauseSeconds: UInt32 = 2
 
   static func put(_ invocation: Invocation) async throws {
     var request = try putRequest(invocation, mayReadInput: true)
@@ -108,6 +112,7 @@ enum KeyCommands {
         throw Failure.badArguments("put command needs only 1 argument when 'ignore-value' is set")
       }
     } else if arguments.count > 1 {
+      try invocation.checkArguments(countMax: 2)
       request.value = invocation.bytes(1)
     } else {
       guard mayReadInput else { throw Failure.badArguments(needs) }
@@ -125,14 +130,6 @@ enum KeyCommands {
     let request = try deleteRequest(invocation)
     let response = try await invocation.call(API.deleteRange, request)
     invocation.printer.delete(response)
-    // etcdctl accepts the empty argument, and scripts rely on that.
-    guard invocation.bytes(0).isEmpty, response.deleted > 0, let header = response.header else {
-      return
-    }
-    Streams.warnOnTerminal(
-      "Warning: the key is empty, so all keys were deleted. To restore them:\n"
-        + "  martletctl undo '' --allow-empty --rev \(header.revision - 1)"
-    )
   }
 
   static func deleteRequest(_ invocation: Invocation) throws -> Etcdserverpb.DeleteRangeRequest {
@@ -144,7 +141,31 @@ enum KeyCommands {
     var request = Etcdserverpb.DeleteRangeRequest()
     (request.key, request.rangeEnd) = try KeyArguments.span(invocation, invocation.arguments)
     request.prevKV = invocation.flags.bool("prev-kv")
+    // An empty argument is usually a shell variable that is not set. Scripts for etcdctl use it on purpose.
+    if invocation.bytes(0).isEmpty, !request.key.isEmpty, !invocation.flags.bool("allow-empty"),
+      ProcessArguments.programName != "etcdctl"
+    {
+      throw Failure.badArguments("the key is empty").adding("use --allow-empty to delete all keys")
+    }
+    if invocation.arguments.count == 2, !request.rangeEnd.isEmpty, !invocation.flags.bool("range") {
+      try questionRange(from: invocation.arguments[0], to: invocation.arguments[1])
+    }
     return request
+  }
+
+  /// A person who names two keys usually means those two. Scripts get the warning and the pause of etcdctl.
+  private static func questionRange(from start: String, to end: String) throws(Failure) {
+    let keys: String = "between \(GoText.quoted(start)) and \(GoText.quoted(end))"
+    if Streams.isTerminal(STDIN_FILENO), Streams.isTerminal(STDOUT_FILENO) {
+      var failure = Failure.badArguments("two arguments select all keys \(keys)")
+      failure.detail = "add --range to delete that range, or delete each key with its own command"
+      throw failure
+    }
+    Streams.warn(
+      "Warning: Keys \(keys) will be deleted in \(rangePauseSeconds) seconds, unless you interrupt "
+        + "the command. Add --range to avoid this delay."
+    )
+    sleep(rangePauseSeconds)
   }
 
   private static func compact(_ invocation: Invocation) async throws {

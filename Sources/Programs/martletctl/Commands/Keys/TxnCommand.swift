@@ -23,7 +23,12 @@ enum TxnCommand {
     }
     let request = try read(invocation)
     try await invocation.withConnection { connection in
-      invocation.printer.txn(try await connection.txn(request))
+      let response: Etcdserverpb.TxnResponse = try await connection.txn(request)
+      invocation.printer.txn(response)
+      // A script must not go on as if its guarded requests had run. Those for etcdctl expect 0.
+      let isSkipped: Bool =
+        !response.succeeded && request.failure.isEmpty && !request.success.isEmpty
+      if isSkipped, ProcessArguments.programName != "etcdctl" { throw Failure(.error, nil) }
     }
   }
 

@@ -48,10 +48,10 @@ enum UndoBackup {
   // MARK: Proxies
 
   private enum EndpointKind {
-    /// A member of Martlet 0.3.0 or later.
+    /// A member that runs Martlet.
     case member
     case proxy
-    /// etcd or an older release, as a member or as a proxy.
+    /// etcd, as a member or as a proxy.
     case other
   }
 
@@ -60,7 +60,7 @@ enum UndoBackup {
   private static let proxyFailure = Failure(
     .error,
     "nothing was changed: --from does not work through a gRPC proxy, whose --namespace may rename the keys",
-    detail: "connect to a member of Martlet 0.3.0 or later, and include any namespace in the prefix"
+    detail: "connect to a member that runs Martlet, and include any namespace in the prefix"
   )
 
   /// Every member has the Standby service, which a proxy does not forward, unlike the History service.

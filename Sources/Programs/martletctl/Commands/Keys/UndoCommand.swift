@@ -142,14 +142,12 @@ enum UndoCommand {
         }
       }
     } catch {
-      let fallback: String = writer.fallback.map { "; \($0)" } ?? ""
       try printer.finish(plan, result: writer.counts, isComplete: false)
       let remedy = (error as? ClientError)?.isLimitExceeded == true ? "raise the limit and " : ""
       // A time such as `15m` would mean a later revision in the next run.
       throw Failure(writing: error).adding(
         "\(writer.counts.changed) of \(UndoPrinter.keys(total)) were changed; "
           + "to continue, \(remedy)run the command again with --rev \(plan.targetRevision)"
-          + fallback
       )
     }
     try printer.finish(plan, result: writer.counts)

@@ -69,7 +69,10 @@ enum WatchCommand {
       )
     }
     guard !own.isEmpty else { throw Failure.badArguments("bad number of arguments") }
-    return Request(range: Array(own.prefix(2)), command: command)
+    guard own.count <= 2 else {
+      throw Failure.badArguments("bad number of arguments (a command must follow the separator --)")
+    }
+    return Request(range: own, command: command)
   }
 
   private static func run(_ invocation: Invocation) async throws {
@@ -218,7 +221,7 @@ enum WatchCommand {
       let end = try await ChildProcess.run(
         command,
         environment: [
-          "ETCD_WATCH_REVISION=\(batch.header.revision)",
+          "ETCD_WATCH_REVISION=\(event.revision)",
           "ETCD_WATCH_EVENT_TYPE=\"\(event.kind == .put ? "PUT" : "DELETE")\"",
           "ETCD_WATCH_KEY=\(KeyText.quoted(event.key))",
           "ETCD_WATCH_VALUE=\(KeyText.quoted(event.keyValue.value))",

@@ -172,7 +172,7 @@ enum LimitCommands {
         return try await connection.call(method, request, isRead: isRead)
       } catch {
         guard error.isUnimplemented else { throw error }
-        throw Failure(.error, "this server has no limits; they require Martlet 0.3.0 or later")
+        throw Failure(.error, "this server has no limits; they require Martlet")
       }
     }
   }

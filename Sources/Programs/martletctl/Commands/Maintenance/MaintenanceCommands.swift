@@ -58,7 +58,7 @@ enum MaintenanceCommands {
     try await invocation.withConnection { connection in
       let active = try await connection.call(API.alarmList)
       guard action == .deactivate else { return invocation.printer.alarms(active) }
-      // Each alarm is disarmed separately, because older servers ignore a request that names no member.
+      // Each alarm is disarmed separately, because older releases of etcd ignore a request that names no member.
       var disarmed = Etcdserverpb.AlarmResponse()
       for alarm in active.alarms {
         let request = Etcdserverpb.AlarmRequest(

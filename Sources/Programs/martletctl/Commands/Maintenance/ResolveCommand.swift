@@ -51,7 +51,7 @@ enum ResolveCommand {
             deadline: invocation.flags.isSet("command-timeout") ? invocation.timeout : nil
           )
         } catch let error as ClientError where error.isUnimplemented {
-          throw Failure(.error, "the member to keep must run Martlet 0.4.0 or later")
+          throw Failure(.error, "the member to keep must run Martlet")
         }
       }
     let names = roster.members.filter { response.replacedIDs.contains($0.id) }

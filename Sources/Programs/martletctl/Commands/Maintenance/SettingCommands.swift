@@ -19,7 +19,9 @@ enum SettingCommands {
       path: ["setting", "set"],
       usage: "<name> <value>",
       summary: "Change a setting of all members, without a restart",
-      flags: [Flag("force", .bool, "", "Store the value even if a member cannot use it")],
+      flags: [
+        Flag("force", .bool, "", "Store the value even if it is unusual, or a member cannot use it")
+      ],
       formats: .lists,
       firstArguments: SettingNames.all,
       run: set
@@ -65,11 +67,41 @@ enum SettingCommands {
     try await withSettings(invocation) { settings in
       let checks: Bool = !invocation.flags.bool("force")
       if checks, name == "auto-compaction-mode", value == "revision" {
-        try checkRetentionFlags(try await settings.list())
+        let list: ClusterSettings.List = try await settings.list()
+        try checkRetentionFlags(list)
+        try checkRetentionSetting(list)
       }
+      if checks, name == "backup-retention" { try checkBackupRetention(value) }
       try await settings.set(name, to: value, checksMembers: checks)
       await confirm("Setting \(name) is \(value)", of: name, settings, invocation)
     }
+  }
+
+  /// Whoever writes `6m` usually means months.
+  private static func checkBackupRetention(_ text: String) throws(Failure) {
+    guard let retention = GoDuration.parse(text), retention > .zero, retention < .seconds(3600)
+    else { return }
+    throw Failure(
+      .error,
+      "a retention of less than an hour would delete almost all points of the backup",
+      detail: "`m` means minutes; for months, give days, such as 180d. Otherwise add --force"
+    )
+  }
+
+  /// A small number was probably meant as hours, and would discard almost the whole history.
+  private static func checkRetentionSetting(_ list: ClusterSettings.List) throws(Failure) {
+    let modes: [ClusterSettings.MemberValue] = list["auto-compaction-mode"]?.members ?? []
+    guard modes.contains(where: { $0.value != "revision" }),
+      let retention = list["auto-compaction-retention"]?.members.first(where: {
+        $0.source == .setting
+      }),
+      let number = UInt64(retention.value), (1..<1000).contains(number)
+    else { return }
+    throw Failure(
+      .error,
+      "the retention of \(number) hours would become one of \(number) revisions",
+      detail: "set auto-compaction-retention to at least 1000 first, or add --force"
+    )
   }
 
   /// A number is hours in the other modes, and no setting can correct a member's flag.
@@ -127,7 +159,7 @@ enum SettingCommands {
         let deadline: Duration = isChosen ? invocation.timeout : timeoutMin
         return try await body(connection.client.settings.withDeadline(deadline))
       } catch let error as ClientError where error.isUnimplemented {
-        throw Failure(.error, "this server has no settings; they require Martlet 0.4.0 or later")
+        throw Failure(.error, "this server has no settings; they require Martlet")
       }
     }
   }

@@ -45,7 +45,7 @@ struct MemberAddition {
       return try await connection.call("Members/AddReadReplica", request)
     } catch {
       guard error.isUnimplemented else { throw error }
-      throw Failure(.error, "this server has no read replicas; they need Martlet 0.3.0 or later")
+      throw Failure(.error, "this server has no read replicas; they require Martlet")
     }
   }
 

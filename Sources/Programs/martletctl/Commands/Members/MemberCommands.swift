@@ -1,3 +1,4 @@
+import MartletBase
 import MartletClient
 import MartletFlags
 import MartletHealth
@@ -104,8 +105,7 @@ enum MemberCommands {
 
   /// Formats an ID with 16 characters, with spaces in front.
   private static func padded(_ id: UInt64) -> String {
-    let digits = String(id, radix: 16)
-    return String(repeating: " ", count: 16 - digits.count) + digits
+    Columns.padded(String(id, radix: 16), to: 16, .right)
   }
 
   private static func add(_ invocation: Invocation) async throws {

@@ -128,8 +128,7 @@ struct MemberReplacement {
     }
   }
 
-  /// Whether the responding member reaches the old one, or this program does. etcd and earlier releases do not report
-  /// on their peers.
+  /// Whether the responding member reaches the old one, or this program does. etcd does not report on its peers.
   private func isAlive(_ report: Martletpb.ClusterReportResponse?) async -> Bool {
     if roster.header?.memberID == old.id { return true }
     if report?.members.first(where: { $0.listed?.id == old.id })?.isReachable == true {

@@ -45,7 +45,7 @@ enum LoadCommands {
       for round in 1...(rounds > 0 ? rounds : .max) {
         if round > 1 { try await Task.sleep(for: interval) }
         do throws(ClientError) {
-          let report = try await skippingOldMembers(among: endpoints, connection) {
+          let report = try await skippingEtcd(among: endpoints, connection) {
             () async throws(ClientError) in
             try await TopReport(by: dimension, order: order, limit: limit, depth: depth, connection)
           }
@@ -77,9 +77,9 @@ enum LoadCommands {
     if let broken = rules.first(where: { !$0.holds }) { throw Failure.badArguments(broken.message) }
   }
 
-  /// Repeats `read` without each endpoint that lacks the Load service, as during a rolling upgrade. After a failure,
+  /// Repeats `read` without each endpoint that lacks the Load service, as etcd and its proxy do. After a failure,
   /// the client uses all `endpoints` again.
-  private static func skippingOldMembers<Value>(
+  private static func skippingEtcd<Value>(
     among endpoints: [String],
     _ connection: Connection,
     _ read: () async throws(ClientError) -> Value
@@ -127,7 +127,7 @@ enum LoadCommands {
     let request = Martletpb.SlowRequest(limit: try limit(invocation))
     let response: Martletpb.SlowResponse = try await invocation.withConnection { connection in
       do throws(ClientError) {
-        return try await skippingOldMembers(among: connection.client.endpoints, connection) {
+        return try await skippingEtcd(among: connection.client.endpoints, connection) {
           () async throws(ClientError) -> Martletpb.SlowResponse in
           try await connection.call("Load/Slow", request, isRead: true)
         }

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletFlags
 import MartletJSON
 import MartletKeyTools
@@ -46,19 +47,29 @@ enum UsageCommand {
         try printJSON(usage, account)
       } else {
         printTable(usage, invocation.printer)
-        if let account { printHistory(account) }
+        if let account { try await printHistory(account, usage, connection) }
       }
     }
   }
 
   /// The table is made from the current keys, so it lacks the history of deleted ones.
-  private static func printHistory(_ account: Etcdserverpb.StatusResponse) {
+  private static func printHistory(
+    _ account: Etcdserverpb.StatusResponse,
+    _ usage: KeyUsage,
+    _ connection: Connection
+  ) async throws {
     guard account.dbSizeHistory >= max(historyBytesMin, account.dbSizeLive / 10) else { return }
     let live: String = ByteCount.text(account.dbSizeLive)
     let history: String = ByteCount.text(account.dbSizeHistory)
     Streams.warn(
       "The whole store has \(live) of live data and \(history) of history, which includes deleted keys. "
         + "To discard the history: martletctl compaction \(account.header?.revision ?? 0)"
+    )
+    guard account.dbSizeHistory > max(account.dbSizeLive, 2 * Int64(usage.total.oldBytes)),
+      let (name, bytes) = try await usage.largestHistory(connection)
+    else { return }
+    Streams.warn(
+      "The largest history is that of \(KeyText.quoted(name)), with \(ByteCount.text(bytes))."
     )
   }
 
@@ -92,16 +103,11 @@ enum UsageCommand {
     }
     rows.append(row(usage.total, Array("(total)".utf8)))
     let headings = ["KEYS", "SIZE", "OLD VERSIONS", "THEIR SIZE"]
-    let widths = headings.indices.map { column in
-      max(headings[column].count, rows.map { $0.cells[column].count }.max() ?? 0)
-    }
-    func line(_ cells: [String], _ name: [UInt8]) -> [UInt8] {
-      let padded = zip(cells, widths).map { String(repeating: " ", count: $1 - $0.count) + $0 }
-      return Array((padded.joined(separator: "  ") + "  ").utf8) + name + [UInt8(ascii: "\n")]
-    }
-    Streams.write(
-      line(headings, Array("NAME".utf8)) + rows.flatMap { line($0.cells, $0.name) }
-    )
+    // Names are bytes, so they are appended after an empty last column.
+    let figures: [[String]] = ([headings] + rows.map(\.cells)).map { $0 + [""] }
+    let names: [[UInt8]] = [Array("NAME".utf8)] + rows.map(\.name)
+    let lines = zip(Columns.lines(figures, aligned: .right), names)
+    Streams.write(lines.flatMap { Array($0.utf8) + $1 + [UInt8(ascii: "\n")] })
   }
 
   private static func row(

@@ -6,9 +6,6 @@ import MartletRPC
 
 /// `user passwd`. For a user who was created without a password, etcd's call succeeds and changes nothing.
 enum PasswordCommand {
-  /// From this feature level on, every member honors `martlet-require-password`.
-  private static let checkingFeatureLevel: UInt64 = 7
-
   static func run(_ invocation: Invocation) async throws {
     let user = try UserCommands.name(invocation)
     let isInteractive = invocation.flags.bool("interactive")
@@ -27,12 +24,12 @@ enum PasswordCommand {
     }
   }
 
-  /// False for earlier releases, and for etcd and its proxy, which have no reports.
+  /// Whether the server honors `martlet-require-password`. etcd and its proxy do not, and have no reports either.
   private static func isCheckedByServer(_ connection: Connection) async -> Bool {
     let request = Martletpb.ClusterReportRequest()
     let report: Martletpb.ClusterReportResponse? =
       try? await connection.call("Reports/ClusterReport", request, isRead: true)
-    return (report?.featureLevel ?? 0) >= checkingFeatureLevel
+    return report != nil
   }
 
   private static func change(

@@ -52,7 +52,7 @@ enum RevocationCommands {
       usage: "(<ID> | --all) [options]",
       summary: "Revoke join tokens",
       flags: [
-        Flag("all", .bool, "", "All tokens, including those of earlier releases"),
+        Flag("all", .bool, "", "All tokens, including unrecorded ones"),
         Confirmation.flag,
       ],
       formats: .lists,
@@ -232,7 +232,7 @@ enum RevocationCommands {
     if !request.user.isEmpty {
       lines.append("\(verb) any unrecorded certificate of the user \(Printer.name(request.user)).")
     }
-    if request.allTokens { lines.append("\(verb) any unrecorded token of an earlier release.") }
+    if request.allTokens { lines.append("\(verb) any unrecorded token.") }
     return lines.isEmpty ? ["\(verb) nothing that was still valid."] : lines
   }
 

@@ -133,6 +133,7 @@ enum RoleCommands {
     case "READWRITE": permission.permType = .readwrite
     default: throw Failure.badArguments("invalid permission type: \(arguments[1])")
     }
+    try invocation.checkArguments(countMax: 4)
     (permission.key, permission.rangeEnd) = try span(invocation, arguments[2...])
     let request = Etcdserverpb.AuthRoleGrantPermissionRequest(name: arguments[0], perm: permission)
     let response = try await invocation.call(API.roleGrantPermission, request)
@@ -149,6 +150,7 @@ enum RoleCommands {
         "role revoke-permission command requires role name and key [endkey] as its argument"
       )
     }
+    try invocation.checkArguments(countMax: 3)
     var request = Etcdserverpb.AuthRoleRevokePermissionRequest(role: arguments[0])
     (request.key, request.rangeEnd) = try span(invocation, arguments[1...])
     let response = try await invocation.call(API.roleRevokePermission, request)

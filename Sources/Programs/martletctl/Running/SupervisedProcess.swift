@@ -4,44 +4,61 @@ import MartletFiles
 import MartletThreads
 import Synchronization
 
-// Runs the command of `lock`, which must not continue without its lock.
-extension ChildProcess {
-  /// Like `run`, but a cancellation sends SIGTERM to the command and its descendants. No other child may be started meanwhile.
+/// A child process together with its descendants. No other child may be started while it runs.
+struct SupervisedProcess: Sendable {
+  private let child: pid_t
+  /// The children that this process had before.
+  private let unrelated: Set<pid_t>
+
+  init(
+    _ words: [String],
+    environment: [String] = [],
+    redirecting descriptors: [Int32: Int32] = [:]
+  ) throws {
+    martlet_become_subreaper()
+    unrelated = SessionProcesses().children(of: getpid())
+    child = try ChildProcess.start(words, environment: environment, redirecting: descriptors)
+  }
+
+  /// Waits for the end of the child.
   ///
   /// A shell that a signal ends leaves its current program running. So after a signal, this also ends the processes that the
-  /// command has left behind, and waits for them.
-  static func supervise(_ words: [String], environment: [String]) async throws -> End {
-    martlet_become_subreaper()
-    let unrelated: Set<pid_t> = SessionProcesses().children(of: getpid())
-    let child: pid_t = try start(words, environment: environment)
-    defer { state.withLock { $0.running = [] } }
-    return await withTaskCancellationHandler {
-      let end = End(waitStatus: await reap { $0 == child })
-      if end.isBySignal || state.withLock({ !$0.signalled.isEmpty }) {
-        await endOrphans(except: unrelated)
-      }
-      return end
-    } onCancel: {
-      // A shell with a trap does not react to the signal until its current program has ended.
-      let processes = SessionProcesses()
-      let own: Set<pid_t> = processes.children(of: getpid()).subtracting(unrelated)
-      terminateOnce(Array(state.withLock { $0.running }) + own.flatMap(processes.tree))
+  /// child has left behind, and waits for them.
+  func wait() async -> ChildProcess.End {
+    defer { ChildProcess.state.withLock { $0.running = [] } }
+    let end = ChildProcess.End(waitStatus: await reap { $0 == child })
+    if end.isBySignal || ChildProcess.state.withLock({ !$0.signalled.isEmpty }) {
+      await endOrphans()
     }
+    return end
+  }
+
+  /// Sends SIGTERM to all processes: a shell with a trap does not react to it until its current program has ended.
+  func terminateAll() { terminateOnce(all) }
+
+  func killAll() {
+    for process in all { kill(process, SIGKILL) }
+  }
+
+  private var all: [pid_t] {
+    let processes = SessionProcesses()
+    let own: Set<pid_t> = processes.children(of: getpid()).subtracting(unrelated)
+    return Array(ChildProcess.state.withLock { $0.running }) + own.flatMap(processes.tree)
   }
 
   /// A process gets SIGTERM only when its parent has ended, which may stop it in its own way.
-  private static func endOrphans(except unrelated: Set<pid_t>) async {
+  private func endOrphans() async {
     while true {
       let orphans: Set<pid_t> = SessionProcesses().children(of: getpid()).subtracting(unrelated)
       guard !orphans.isEmpty else { return }
-      state.withLock { $0.running = orphans }
+      ChildProcess.state.withLock { $0.running = orphans }
       terminateOnce(orphans)
       _ = await reap { orphans.contains($0) }
     }
   }
 
-  private static func terminateOnce(_ processes: some Sequence<pid_t>) {
-    state.withLock { state in
+  private func terminateOnce(_ processes: some Sequence<pid_t>) {
+    ChildProcess.state.withLock { state in
       for process in processes where state.signalled.insert(process).inserted {
         kill(process, SIGTERM)
       }
@@ -49,7 +66,7 @@ extension ChildProcess {
   }
 
   /// Collects every child that ends, so that no zombie remains. Returns the wait status of the first that `isAwaited`.
-  private static func reap(until isAwaited: @escaping @Sendable (pid_t) -> Bool) async -> Int32 {
+  private func reap(until isAwaited: @escaping @Sendable (pid_t) -> Bool) async -> Int32 {
     await BlockingWork.runToEnd(name: "martlet-child") {
       var status: Int32 = 0
       while true {
