@@ -19,18 +19,21 @@ import Testing
   }
 
   /// Modules that come with the toolchain.
-  static let toolchain: Set<String> = ["Glibc", "Musl", "Darwin", "Synchronization", "Dispatch"]
+  static let toolchain: Set<String> = [
+    "Glibc", "Musl", "Darwin", "Synchronization", "Dispatch", "FoundationEssentials",
+  ]
 
-  /// Foundation is large. Only these may use it, and not the part with the data of ICU. A member does without.
-  static let withFoundation = [
-    "Sources/Client/", "Sources/Etcd/OfflineTools", "Sources/Programs/martletctl",
-    "Sources/Programs/martletutl", "Sources/Testing/",
-  ]
-  /// Apple's systems have only the whole of Foundation.
-  static let portable = [
-    "Sources/Client/MartletEnvironment",
-    "Sources/Client/MartletClient", "Sources/Client/Examples", "Sources/Testing/",
-  ]
+  /// Foundation brings ICU's data on Linux, so only Apple's systems may import it. They have no FoundationEssentials.
+  static func withoutAppleImport(_ text: String) -> String {
+    guard strstr(text, "import Foundation") != nil else { return text }
+    return ["", "public "].reduce(text) { text, access in
+      text.replacingOccurrences(
+        of:
+          "#if canImport(FoundationEssentials)\n\(access)import FoundationEssentials\n#else\n\(access)import Foundation\n",
+        with: ""
+      )
+    }
+  }
 
   /// The modules that a source file imports.
   static func imports(of text: String) -> [String] {
@@ -73,13 +76,10 @@ import Testing
 
   @Test func everyImportIsADeclaredDependency() throws {
     for target in try Manifest.targets.get() {
-      var allowed = target.dependencies.union(Self.toolchain)
-      if Self.withFoundation.contains(where: target.path.hasPrefix) {
-        allowed.insert("FoundationEssentials")
-      }
-      if Self.portable.contains(where: target.path.hasPrefix) { allowed.insert("Foundation") }
+      let allowed = target.dependencies.union(Self.toolchain)
       for file in target.swiftFiles {
-        let imported = Self.imports(of: try String(contentsOf: file, encoding: .utf8))
+        let text = try String(contentsOf: file, encoding: .utf8)
+        let imported = Self.imports(of: Self.withoutAppleImport(text))
         let undeclared = imported.filter { !allowed.contains($0) }
         #expect(undeclared.isEmpty, "\(file.lastPathComponent) of \(target.folder)")
       }

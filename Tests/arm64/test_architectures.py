@@ -109,7 +109,7 @@ def test_files_open_on_the_other_architecture(
         check_content(member.start(), *content)
 
     backup_flags = [f"--backup-key-file={key}"] if is_encrypted else []
-    for restore in (["snapshot", "restore", snapshot],
+    for restore in (["snapshot", "restore", snapshot, "--keep-revision"],
                     ["backup", "restore", f"--from=file://{backup}", "--keep-revision", *backup_flags]):
         copy = PortableMember(second, *flags, data_dir=str(tmp_path / f"from-{restore[0]}"))
         output(second / "martletutl", *restore, *flags, f"--data-dir={copy.directory}/data", "--name=m1",

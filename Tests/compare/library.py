@@ -21,6 +21,7 @@ sys.path[:0] = [str(TESTS / "crosslang"), str(TESTS)]
 
 import harness
 from support import go
+from support.stubs import generate_stubs
 
 KEY = b"00000000"
 VALUE = b"v" * 256
@@ -52,13 +53,7 @@ CASES = (
 
 def make_stubs(folder: pathlib.Path) -> Stubs:
     """What grpcio-tools makes of proto/; returns the modules of the messages and of the calls."""
-    protos = sorted(str(path.relative_to(harness.ROOT / "proto"))
-                    for path in (harness.ROOT / "proto").glob("*.proto"))
-    subprocess.run(
-        [sys.executable, "-m", "grpc_tools.protoc", f"-I{harness.ROOT / 'proto'}",
-         f"--python_out={folder}", f"--grpc_python_out={folder}", *protos],
-        check=True, cwd=harness.ROOT / "proto")
-    sys.path.insert(0, str(folder))
+    generate_stubs(folder)
     import rpc_pb2
     import rpc_pb2_grpc
     return rpc_pb2, rpc_pb2_grpc

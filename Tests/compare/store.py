@@ -3,8 +3,8 @@ with an earlier build, with and without encryption.
 
 usage: .build/venv/bin/python Tests/compare/store.py [--smoke] [--baseline DIR] [sizes] [speed]
 
-DIR has the `martlet` to compare with, built for release. Without it, the baseline is this build at
-feature level 2, which writes format 1.
+DIR has the `martlet` to compare with, built for release. Without it, the baseline is this build,
+and its ratio shows the noise.
 """
 
 import argparse
@@ -20,7 +20,6 @@ import statistics
 import sys
 import tempfile
 import time
-import urllib.request
 
 import grpc
 
@@ -88,20 +87,9 @@ def write(member, pairs, per_transaction=50, in_flight=8):
             call.result()
 
 
-def wait_for_format(member):
-    """A new member converts its empty store as soon as its cluster has raised the feature level."""
-    while True:
-        with urllib.request.urlopen(f"http://{member.endpoint}/metrics") as response:
-            if b"\nmartlet_store_format 1" not in response.read():
-                return
-        time.sleep(0.05)
-
-
 def stored_bytes(kind, pairs):
     """The size of the database file, without what etcd allocates ahead."""
     with harness.Member(kind, [QUOTA], release="3.5") as member:
-        if kind == "martlet":
-            wait_for_format(member)
         write(member, pairs)
         member.stop()
         if kind == "martlet":
@@ -173,13 +161,11 @@ def measure(folder, baseline, objects, scale, rates):
     key = pathlib.Path(folder, "key")
     key.touch(0o600)
     key.write_text(os.urandom(32).hex())
-    members = {"baseline": Build([] if baseline else ["--max-feature-level=2"], baseline),
-               "format 2": Build([]), "encrypted": Build([f"--encryption-key-file={key}"])}
+    members = {"baseline": Build([], baseline),
+               "plain": Build([]), "encrypted": Build([f"--encryption-key-file={key}"])}
     with contextlib.ExitStack() as stack:
-        for name, member in members.items():
+        for member in members.values():
             stack.enter_context(member)
-            if name != "baseline":
-                wait_for_format(member)
             write(member, [(b"keykey08", b"v" * 256), *objects])
             bench(member, "put", "--total=20000", "--sequential-keys", *SMALL_PAIRS)
             member.stop()
@@ -198,12 +184,12 @@ def speed(smoke, baseline, rounds):
     for _ in range(rounds):
         with tempfile.TemporaryDirectory() as folder:
             measure(folder, baseline, objects, 0.05 if smoke else 1, rates)
-    print("| calls/s | baseline | format 2 | encrypted | format 2 / baseline "
-          "| encrypted / format 2 |\n|---|---|---|---|---|---|")
+    print("| calls/s | baseline | plain | encrypted | plain / baseline "
+          "| encrypted / plain |\n|---|---|---|---|---|---|")
     for title, found in rates.items():
         medians = [f"{statistics.median(values):,.1f}" for values in found.values()]
         ratios = [statistics.median(a / b for a, b in zip(found[new], found[old]))
-                  for new, old in [("format 2", "baseline"), ("encrypted", "format 2")]]
+                  for new, old in [("plain", "baseline"), ("encrypted", "plain")]]
         print("|", " | ".join([title, *medians, *(f"{ratio:.2f}" for ratio in ratios)]), "|")
 
 

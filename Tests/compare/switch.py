@@ -13,7 +13,6 @@ import time
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / "crosslang"), str(TESTS)]
 
-from cluster_load import eventually
 from support.adoption import Writers
 from support.kubernetes_objects import field, objects
 from support.switching import BACK, FORWARD, SwitchedCluster
@@ -37,12 +36,6 @@ def rehearse(cluster: SwitchedCluster) -> float:
         return statistics.median(result["milliseconds"] for result in results) / 1000
 
 
-def is_converted(cluster: SwitchedCluster) -> bool:
-    """The log does not tell: a member that catches up by a snapshot has nothing to convert."""
-    command = 'curl -fsS --cacert "$ETCDCTL_CACERT" --cert "$ETCDCTL_CERT" --key "$ETCDCTL_KEY" "$ETCDCTL_ENDPOINTS/metrics"'
-    return all("martlet_store_format 4" in cluster.shell(member, command).splitlines() for member in cluster.old)
-
-
 def measure(megabytes: int) -> list[float]:
     with SwitchedCluster(flags=("--quota-backend-bytes=8000000000", "--snapshot-count=100")) as cluster:
         cluster.variables["ETCDCTL_COMMAND_TIMEOUT"] = "600s"
@@ -59,8 +52,6 @@ def measure(megabytes: int) -> list[float]:
             start = time.monotonic()
             cluster.run("martlet", cluster.old)
             ready, forward = time.monotonic() - start, pause()
-            eventually("the conversion of the stores", lambda: is_converted(cluster), seconds=600, pause=1)
-            pause()
             cluster.follow(BACK)
             return [restart, forward, pause(), estimate, ready]
 

@@ -463,7 +463,12 @@ def complete(api: API, history: list[Row], events: dict[int, list]) -> list[Row]
             row = dataclasses.replace(row, revision=min(found))
         rows.append(row)
     pb = api.pb
-    for revision in events.keys() - known:
+    # What others wrote took effect after every operation with a lower revision had begun. With the earliest possible time
+    # instead, the checker would try each of these writes at each step.
+    earlier, begin = sorted(rows, key=lambda row: -row.revision), 0
+    for revision in sorted(events.keys() - known):
+        while earlier and earlier[-1].revision < revision:
+            begin = max(begin, earlier.pop().call)
         # Its values are nobody's concern: no client reads these keys.
         operations = [
             pb.RequestOp(request_put=pb.PutRequest(key=event.kv.key)) if event.type == event.PUT
@@ -471,7 +476,7 @@ def complete(api: API, history: list[Row], events: dict[int, list]) -> list[Row]
             for event in events[revision]]
         assert not any(event.kv.key.startswith(FIRST_KEY) for event in events[revision]), \
             f"at revision {revision} a key of the clients' is written, and not by them"
-        rows.append(Row("txn", pb.TxnRequest(success=operations), 0, revision=revision))
+        rows.append(Row("txn", pb.TxnRequest(success=operations), begin, revision=revision))
     return rows
 
 

@@ -1,12 +1,10 @@
-import pathlib
 import signal
-import subprocess
-import sys
 
 import pytest
 
 import harness
 import semantics
+from support.stubs import generate_stubs
 
 pytest_plugins = ["support.order", "support.outcomes", "support.tiers"]
 
@@ -21,15 +19,8 @@ if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
 def stubs(tmp_path_factory):
     """The Python modules that grpcio-tools makes of proto/: what a user in Python would do."""
     out = tmp_path_factory.mktemp("stubs")
-    protos = sorted(str(p.relative_to(harness.ROOT / "proto"))
-                    for pattern in ("*.proto", "grpc/**/*.proto")
-                    for p in (harness.ROOT / "proto").glob(pattern))
-    subprocess.run(
-        [sys.executable, "-m", "grpc_tools.protoc", f"-I{harness.ROOT / 'proto'}",
-         f"--python_out={out}", f"--grpc_python_out={out}", *protos],
-        check=True, cwd=harness.ROOT / "proto")
-    sys.path.insert(0, str(out))
-    return pathlib.Path(out)
+    generate_stubs(out)
+    return out
 
 
 @pytest.fixture(scope="module")

@@ -26,17 +26,18 @@ REASONS: dict[str, str | dict[str, str]] = {
     **{f"completion {shell}": SCRIPT for shell in ("bash", "zsh", "fish", "powershell")},
     "migrate": "martletctl does not migrate etcd 2 stores",
     "version": "an additional line shows martletctl's own version",
-    "snapshot restore": "runs martletutl",
+    "snapshot restore": "runs martletutl, which raises the revision by default",
     "snapshot restore --initial-memory-map-size": "accepted and ignored",
     "snapshot save": "shows a progress bar on a terminal instead of log lines; the file has mode 600 and is "
-                     "renamed when it is complete; warns if the member has no quorum",
+                     "renamed when it is complete; `-` is the standard output; without a quorum, it saves FILE.stale and fails",
+    "del": "a range without `--range` is an error on a terminal, and elsewhere is deleted after a warning and two seconds, as in 3.7",
     "defrag --data-dir": "runs martletutl",
     "txn": {"3.4": f"{TXN}; -w json names responses as 3.5 does", "3.5": TXN},
     "user get": "--detail with -w json prints only JSON, without text lines in between",
     "alarm disarm": "-w fields works (etcdctl panics when there is no alarm)",
     "auth status": {"3.5": "also supports -w fields"},
-    "watch": "resumes automatically when a member fails or restarts",
-    "lock": "the command gets SIGTERM when the lock is lost or martletctl gets one, and has martletctl's standard input; "
+    "watch": "resumes automatically when a member fails or restarts; `ETCD_WATCH_REVISION` is the event's revision (etcdctl: the store's)",
+    "lock": "the command is ended when the lock is lost or martletctl is killed, gets martletctl's SIGTERM, and has martletctl's standard input; "
             "exits with its status (3.4: 1), or with 128 plus the number of the signal that ended it (etcdctl: 255)",
     "elect": "exits with 1 when the leadership is lost",
     "endpoint status": "with Martlet, -w table and -w json also show the live, history and free space; -w fields prints RaftTerm once, as in 3.7.2",
@@ -55,7 +56,7 @@ REASONS: dict[str, str | dict[str, str]] = {
                         "expires (etcdctl prints `expired or revoked` and exits with 0)",
     "get --count-only": {"3.5": "also supports -w json"},
     "make-mirror": "sends transactions instead of single puts, and retries while the "
-                   "destination is unavailable",
+                   "destination is unavailable; fails if the destination has keys that the source lacks",
     "check perf": PROGRESS,
     "check datascale": PROGRESS,
     "--debug": "prints the log of Martlet's client library",
@@ -67,6 +68,7 @@ REASONS: dict[str, str | dict[str, str]] = {
 # What is worth saying of what is the same, or of what only martletctl has.
 NOTES = {
     "console": "a web console for keys, members, leases and users ([guide](../../Guides/console.md))",
+    "snapshot save --allow-stale": "accepts the snapshot of a standby, or of a member without a quorum",
     "snapshot status": "runs martletutl, which must be in the same directory or in PATH",
     "alarm resolve": "keeps one member's data when no majority agrees ([guide](../../Guides/repair.md#a-member-is-corrupt))",
     "scrub": "verifies all files of a member; exits with 1 if it finds damage ([guide](../../Guides/repair.md))",
@@ -92,6 +94,7 @@ NOTES = {
     "standby status": "shows how far a standby has followed its backup; exits with 1 on a problem ([guide](../../Guides/standby.md))",
     "standby promote": "makes a standby a writable cluster of one ([guide](../../Guides/standby.md#promote-it))",
     "member invite": "prints a token for `martlet join` ([guide](../../Guides/cluster.md))",
+    "member can-stop": "whether the others keep a quorum without a member; exits with 0 or 1 ([guide](../../Guides/operations.md#restart-a-member))",
     "member replace": "removes a dead member and prepares for its successor ([guide](../../Guides/operations.md#replace-a-machine))",
     "status": "a verdict on the cluster, with the remedy for each problem; exits with 0, 1 or 2 ([guide](../../Guides/monitoring.md#cluster-status))",
     "top": "live rates per member: reads, writes and applied entries per second, and replication lag; with `--by`, the heaviest clients, users, prefixes or methods ([guide](../../Guides/troubleshooting.md#find-the-source-of-the-load))",
@@ -128,6 +131,7 @@ NOTES = {
     "mv": "moves a key or a directory",
     "--text": "prints keys and values in JSON as text instead of base64; invalid UTF-8 remains base64, in fields "
               "whose names end with `_base64`",
+    "make-mirror --delete": "deletes the destination's keys that the source lacks", "make-mirror --merge": "keeps those keys",
     "make-mirror --rev": "as in 3.6", "make-mirror --max-txn-ops": "as in 3.6",
 }
 
@@ -143,17 +147,19 @@ GENERAL = [
     "may explain why the connection failed.",
     "Setting a flag and its environment variable together is an error, with the same message as in etcdctl 3.4.",
     "An invalid value in an environment variable is an error. etcdctl ignores the variable.",
+    "Too many arguments are an error, as in `put greeting hello world`. etcdctl ignores the last ones.",
     "An invalid endpoint is rejected immediately. etcdctl first waits for `--command-timeout`.",
     "If the output pipe is closed, martletctl exits with code 0. etcdctl is terminated by SIGPIPE.",
+    "`txn` exits with 1 if a comparison fails and there are no failure requests, unless the program is named `etcdctl`.",
     "If the output cannot be written, the exit code is 6. etcdctl exits with 0.",
     "`snapshot` and `defrag --data-dir` do not print the deprecation warning of etcdctl 3.5.",
     "A duration may begin with a number of days, such as `7d`. `lease grant` takes a duration too.",
     "Control characters are escaped in names and messages, and on a terminal also in keys and values.",
     "A password from standard input is the whole line (etcdctl: its first word). `txn` needs its password in a flag or a variable.",
     "Certificates and keys must be files, not pipes.",
-    "On a terminal, `del` and `role grant-permission` warn when an empty key selects all keys.",
+    "`del` needs `--allow-empty` for an empty key that selects all keys, unless the program is named `etcdctl`. On a terminal, `role grant-permission` warns of one.",
     "On a terminal, `watch` prints PUT and DELETE in colour, unless `NO_COLOR` is set.",
-    "The input of `txn` and `watch -i` may be in UTF-16 and have a byte order mark.",
+    "The input of `txn` and `watch -i` may begin with a byte order mark of UTF-8 or UTF-16. Input in UTF-16 is read to its end first.",
     "Typographic quotation marks and dashes in this input are an error where ASCII ones were clearly intended. "
     "etcdctl treats them as ordinary text.",
 ]

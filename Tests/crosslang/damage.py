@@ -5,6 +5,7 @@ import mmap
 import os
 import pathlib
 import random
+import re
 import urllib.error
 import urllib.request
 
@@ -93,6 +94,32 @@ def ruin(path: pathlib.Path) -> None:
     """Overwrites the first two pages, which no file survives."""
     with open(path, "r+b") as file:
         file.write(b"\xff" * min(path.stat().st_size, 2 * PAGE))
+
+
+def crc32c(data: bytes) -> int:
+    crc = 0xFFFFFFFF
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (0x82F63B78 if crc & 1 else 0)
+    return crc ^ 0xFFFFFFFF
+
+
+def forge(member: Member, old: bytes, new: bytes) -> None:
+    """Replaces the end of a stored pair and corrects its record's checksum, as if the member had written wrong data.
+
+    Only a comparison with other members can find that. `old` ends with the value of a pair without a lease,
+    which must be too short to be compressed."""
+    assert len(old) == len(new)
+    content = store(member).read_bytes()
+    places = [match.start() for match in re.finditer(re.escape(old), content)]
+    assert places, "the value is not in the store's file"
+    with store(member).open("r+b") as file:
+        for place in places:
+            end = place + len(old)
+            # A CRC is linear, so the rest of the record does not matter.
+            checksum = int.from_bytes(content[end:end + 4], "little") ^ crc32c(old) ^ crc32c(new)
+            os.pwrite(file.fileno(), new + checksum.to_bytes(4, "little"), place)
 
 
 def allow_repairs(member: Member) -> None:

@@ -38,13 +38,6 @@ def etcd_program(name: str, release: str = ETCD_RELEASE) -> str:
     return str(ETCD_FOLDERS[release] / name)
 
 
-def environment_for(command: list[str], environment: dict[str, str]) -> dict[str, str]:
-    """Releases up to 0.4.0 may use an event loop after its shutdown, which SWIFTNIO_STRICT turns into a crash."""
-    if martlet_binary() in command:
-        return environment
-    return {name: value for name, value in environment.items() if name != "SWIFTNIO_STRICT"}
-
-
 def martlet_binary() -> str:
     """The release build of `martlet`; MARTLET_BIN_DIR says where when it is not in .build."""
     folder = os.environ.get("MARTLET_BIN_DIR", str(ROOT / ".build/release"))
@@ -150,9 +143,8 @@ class Member:
     def start(self, wait: bool = True) -> "Member":
         environment = {k: v for k, v in os.environ.items() if not k.startswith("ETCD")}
         log = open(self.log_path, "ab")
-        command = self.command()
         self.process = subprocess.Popen(
-            command, stdout=log, stderr=log, stdin=subprocess.DEVNULL, env=environment_for(command, environment))
+            self.command(), stdout=log, stderr=log, stdin=subprocess.DEVNULL, env=environment)
         log.close()
         if wait:
             self.wait_until_healthy()
@@ -235,7 +227,9 @@ class Member:
             self.close()
             raise
 
-    def __exit__(self, *_) -> None:
+    def __exit__(self, error=None, *_) -> None:
+        if error and self.process is not None and os.path.exists(self.log_path):
+            print(f"{self.name}, exit code {self.process.poll()}:\n{self.log()[-3000:]}")
         self.close()
 
 

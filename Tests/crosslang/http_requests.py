@@ -149,6 +149,8 @@ DIFFERENCES = {
     "unknown transfer encoding": "the status is named, as for any other request that is none",
     """body '{"key":"Zm9v","key":"Zm9v"}'""": "taken by 3.4: the last counts",
     """body '{"key":"Zm9v","limit":" 1"}'""": "taken by 3.4",
+    **{f"""body '{{"key":"Zm9v","sort_order":"{name}"}}'""": "an error, as in 3.4: the default would mean something else"
+       for name in ("1", "ascend", "FOO")},
     """body '{"key":"_+8="}'""": "either alphabet of base64 is read, whatever stands beside it",
     f"body {MARKED_FOO!r}": "a byte order mark is passed over, as RFC 8259 allows",
 }

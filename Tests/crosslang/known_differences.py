@@ -148,6 +148,9 @@ DIFFERENCES = [
         lambda call, ours, theirs: (call.alarms and call.method.name in READS
                                     and ours.text == "etcdserver: corrupt cluster")),
     Difference(
+        "a comparison whose `result` or `target` is an unknown number", "holds, or compares nothing", "rejected",
+        "it would guard nothing", lambda call, ours, theirs: "invalid result or target" in ours.text),
+    Difference(
         "a password with a zero byte", "accepted", "rejected", "the bcrypt library would ignore the rest",
         lambda call, ours, theirs: "a password cannot contain a zero byte" in ours.text),
 ]

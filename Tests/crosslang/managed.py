@@ -9,7 +9,7 @@ import tempfile
 import time
 
 from cluster_load import eventually
-from harness import START_SECONDS, Member, environment_for, martlet_binary
+from harness import START_SECONDS, Member, martlet_binary
 from typing_extensions import Self
 
 CTL_SECONDS = 60
@@ -58,7 +58,7 @@ class ManagedMember(Member):
             self._starts_logged = self._count_starts()
             words = [*self.prefix, *(command or self.command())]
             self.process = subprocess.Popen(words, stdout=log, stderr=log, stdin=subprocess.DEVNULL,
-                                            env=environment_for(words, environment(self.home)))
+                                            env=environment(self.home))
         if wait:
             self.wait_until_healthy()
         return self

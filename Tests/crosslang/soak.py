@@ -12,7 +12,6 @@ import argparse
 import pathlib
 import random
 import statistics
-import subprocess
 import sys
 import tempfile
 import threading
@@ -20,7 +19,8 @@ import time
 
 import grpc
 
-from harness import ROOT, Member
+from harness import Member
+from support.stubs import generate_stubs
 
 MEBIBYTE = 1 << 20
 KEYS_PER_WORKER = 400
@@ -33,14 +33,7 @@ PROBLEMS_MAX = 20
 
 def make_stubs():
     """As conftest.py does it for pytest."""
-    out = tempfile.mkdtemp(prefix="martlet-soak-stubs-")
-    folder = ROOT / "proto"
-    subprocess.run(
-        [sys.executable, "-m", "grpc_tools.protoc", f"-I{folder}", f"--python_out={out}",
-         f"--grpc_python_out={out}",
-         *sorted(str(p.relative_to(folder)) for p in folder.glob("*.proto"))],
-        check=True, cwd=folder)
-    sys.path.insert(0, out)
+    generate_stubs(pathlib.Path(tempfile.mkdtemp(prefix="martlet-soak-stubs-")))
     import rpc_pb2
     import rpc_pb2_grpc
     return rpc_pb2, rpc_pb2_grpc

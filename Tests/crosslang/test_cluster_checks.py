@@ -15,7 +15,7 @@ import pytest
 import damage
 from cluster_load import API, Load, change_members, check_equal_stores, eventually, leader_among
 from harness import Cluster, Member, etcdctl, martlet_binary
-from test_cluster_disks import (NO_CHECKSUMS, QUICK, etcd_put, flip_value)
+from test_cluster_disks import (QUICK, etcd_put, flip_value)
 
 LONG = os.environ.get("MARTLET_LONG") == "1"
 OFTEN = "--experimental-corrupt-check-time=300ms"
@@ -54,7 +54,7 @@ def wait_for_repair(member: Member) -> None:
 def test_a_rotten_value_is_found(api, role):
     """Only those have the flag who are to find it: the others, or the damaged member of itself."""
     secret = SECRET + os.urandom(16).hex().encode()
-    cluster = Cluster("martlet", flags=[*QUICK, NO_CHECKSUMS])
+    cluster = Cluster("martlet", flags=QUICK)
     member, *others = cluster.members
     for one in [member] if role == "leader" else others:
         one.flags.append(OFTEN)
@@ -94,7 +94,7 @@ def test_a_rotten_value_is_found(api, role):
 def test_two_members_that_differ_accuse_nobody(api):
     """No majority: as in etcd the alarm names member 0, and nothing may be changed, but all be read."""
     secret = SECRET + os.urandom(16).hex().encode()
-    with Cluster("martlet", size=2, flags=[*QUICK, OFTEN, NO_CHECKSUMS]) as cluster:
+    with Cluster("martlet", size=2, flags=[*QUICK, OFTEN]) as cluster:
         etcd_put(api, cluster.members[0], b"rotten", secret)
         flip_value(cluster.members[0], secret, wait=False)
         eventually("the alarm",
@@ -109,7 +109,7 @@ def test_two_members_that_differ_accuse_nobody(api):
 
 def test_a_rotten_member_is_repaired_by_the_initial_check(api):
     secret = SECRET + os.urandom(16).hex().encode()
-    with Cluster("martlet", flags=[*QUICK, NO_CHECKSUMS]) as cluster:
+    with Cluster("martlet", flags=QUICK) as cluster:
         member, *others = cluster.members
         etcd_put(api, member, b"rotten", secret)
         member.flags.append("--experimental-initial-corrupt-check")
@@ -126,7 +126,7 @@ def test_a_rotten_member_is_repaired_by_the_initial_check(api):
 def test_a_rotten_value_is_found_after_a_compaction(api):
     """The gate CompactHashCheck: nothing is compared before there is a compaction."""
     secret = SECRET + os.urandom(16).hex().encode()
-    flags = [*QUICK, NO_CHECKSUMS, "--feature-gates=CompactHashCheck=true",
+    flags = [*QUICK, "--feature-gates=CompactHashCheck=true",
              "--compact-hash-check-time=200ms"]
     with Cluster("martlet", flags=flags) as cluster:
         member, *others = cluster.members
@@ -207,7 +207,7 @@ def test_a_restored_cluster_is_sound(api, tmp_path):
     for member in cluster.members:
         token = next(flag for flag in member.flags if "cluster-token" in flag)
         subprocess.run(
-            [os.path.join(os.path.dirname(martlet_binary()), "martletutl"), "snapshot", "restore",
+            [os.path.join(os.path.dirname(martlet_binary()), "martletutl"), "snapshot", "restore", "--keep-revision",
              snapshot, f"--name={member.name}", f"--data-dir={member.directory}/data",
              f"--initial-cluster={member.initial_cluster}", token,
              f"--initial-advertise-peer-urls={member.peer_url}"],

@@ -7,7 +7,6 @@ The gate runs a short form of each; MARTLET_LONG=1 the long one.
 import json
 import os
 import pathlib
-import re
 import shutil
 import subprocess
 import tempfile
@@ -29,8 +28,6 @@ LONG = os.environ.get("MARTLET_LONG") == "1"
 # test_membership.py has that.
 QUICK = ["--heartbeat-interval=50", "--election-timeout=500", "--strict-reconfig-check=false"]
 HUNG_DISK_MEBIBYTES = 400
-# Keeps the store in format 1, where only a comparison with other members finds a changed value.
-NO_CHECKSUMS = "--max-feature-level=2"
 
 
 @pytest.fixture(scope="module")
@@ -384,18 +381,10 @@ def api_hash(api, member) -> int:
             api.pb.HashKVRequest(revision=2), timeout=60).hash
 
 
-def store_file(member: Member) -> pathlib.Path:
-    return pathlib.Path(member.directory, "data/member/db/store.mdb")
-
-
 def flip_value(member: Member, value: bytes, wait: bool = True) -> None:
     """Stops a member, makes the value another one in its store's file alone, and starts it."""
     assert member.stop() == 0
-    content = store_file(member).read_bytes()
-    places = [match.start() for match in re.finditer(re.escape(value), content)]
-    assert places, "the value is not in the store's file"
-    for place in places:
-        patch(store_file(member), place + 5, lambda byte: byte ^ 1)
+    damage.forge(member, value, value.swapcase())
     member.start(wait)
 
 
@@ -406,7 +395,7 @@ def test_flipped_byte_in_the_store(api, role):
     serving, says which index, and repairs itself."""
     pb = api.pb
     secret = b"a value that is easy to find in a file " + os.urandom(16).hex().encode()
-    with Cluster("martlet", flags=[*QUICK, NO_CHECKSUMS]) as cluster:
+    with Cluster("martlet", flags=QUICK) as cluster:
         member, *others = cluster.members
         etcd_put(api, member, b"decides", secret)
         flip_value(member, secret)

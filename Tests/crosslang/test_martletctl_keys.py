@@ -73,7 +73,7 @@ def member(request):
 @pytest.fixture
 def store(member, tmp_path):
     store = Store(member, tmp_path)
-    store("del", "", "--prefix")
+    store("del", "", "--prefix", "--allow-empty")
     return store
 
 
@@ -300,9 +300,9 @@ def test_nothing_is_lost_on_the_way_through_a_file(store, tmp_path, name) -> Non
     else:
         assert "- key: lines\n  value: |\n    a:\n      - b # c\n\n    d\n" in (tmp_path / name).read_text()
     assert store("import", name).endswith(f"; {len(kept)} were the same\n")
-    store("del", "", "--prefix")
+    store("del", "", "--prefix", "--allow-empty")
     store("put", "plain", "other")
-    assert store("import", name) == f"created {len(kept) - 1} and changed 1 keys; 0 were the same\n"
+    assert store("import", name, "--leased=renew") == f"created {len(kept) - 1} and changed 1 keys; 0 were the same\n"
     pairs = store.json("get", "", "--prefix")["kvs"]
     assert {pair["key"]: pair.get("value") for pair in pairs} == kept
     assert 500 < next(p for p in store.json("get", "lease", "--ttl")["kvs"])["ttl"] <= 1000
@@ -344,13 +344,13 @@ def test_files_that_are_something_else(store, tmp_path, text, reason) -> None:
     assert store.all() == {}
 
 
-def test_an_import_that_ends_halfway(store, tmp_path) -> None:
+def test_an_import_with_a_value_that_is_too_large(store, tmp_path) -> None:
     entries = [{"key": f"k{n:03}", "value": "x" * (3_000_000 if n == 250 else 10)} for n in range(300)]
     (tmp_path / "large.json").write_text(json.dumps(entries))
     refusal = store.refused("import", "large.json")
     assert '"k250": the request is too large' in refusal and "is 3.0 MB" in refusal, refusal
-    assert "250 of 300 keys were written" in refusal
-    assert len(store.all()) == 250
+    assert "0 of 300 keys were written" in refusal
+    assert store.all() == {}
     assert "no such file" in store.refused("import", "none")
 
 
@@ -406,7 +406,7 @@ def test_a_move_among_writers(store) -> None:
 
 def test_without_permission_for_a_part(member, tmp_path) -> None:
     root = Store(member, tmp_path)
-    root("del", "", "--prefix")
+    root("del", "", "--prefix", "--allow-empty")
     root.put(**{"mine/a": "1", "mine/b": "2", "theirs/a": "3"})
     for words in (["user", "add", "root:r"], ["user", "add", "u:p"], ["role", "add", "part"],
                   ["role", "grant-permission", "part", "readwrite", "mine/", "--prefix"],
@@ -421,9 +421,9 @@ def test_without_permission_for_a_part(member, tmp_path) -> None:
             assert "permission denied" in refusal, words
             assert 'u can read keys with prefix "mine/", the key "theirs/a"; u can write keys with' in refusal
         refusal = root.refused("import", *user, stdin='{"mine/c": "1", "theirs/a": "4", "mine/d": "1"}')
-        assert '"theirs/a": etcdserver: permission denied' in refusal and "1 of 3 keys were written" in refusal
+        assert '"theirs/a": etcdserver: permission denied' in refusal and "0 of 3 keys were written" in refusal
         refusal = root.refused("cp", "mine/", "theirs/", *user)
-        assert "permission denied" in refusal and "0 of 3 keys were copied" in refusal, refusal
+        assert "permission denied" in refusal and "0 of 2 keys were copied" in refusal, refusal
     finally:
         root("auth", "disable", "--user=root:r")
         for words in (["user", "delete", "u"], ["user", "delete", "root"], ["role", "delete", "part"]):

@@ -32,6 +32,7 @@ TRIED_IN = {
     "test_client_certificates.py": ["user certificate"],
     "test_init_join.py": ["member invite"],
     "test_console.py": ["console"],
+    "diagnostics/test_can_stop.py": ["member can-stop"],
     "test_member_names.py": ["member replace"],
     "test_read_replicas.py": ["member add --read-replica"],
     "test_standby.py": ["standby status", "standby promote"],
@@ -43,7 +44,10 @@ TRIED_IN = {
     "credentials/test_revocation.py": ["certificate list", "certificate revoke", "token list", "token revoke"],
     "credentials/test_rotation.py": [
         "authority status", "authority certificate", "authority rotate", "authority retire", "authority recovery-key"],
+    "tools/test_command_mistakes.py": ["del --allow-empty"],
     "tools/test_lock_commands.py": ["elect --ttl"],
+    "tools/test_mirror.py": ["make-mirror --delete", "make-mirror --merge"],
+    "tools/test_tools_without_quorum.py": ["snapshot save --allow-stale"],
     "test_undo.py": ["undo"],
     "test_repair.py": ["scrub"],
     "repair/test_mismatches.py": ["alarm resolve"],

@@ -59,7 +59,7 @@ def test_from_etcd_and_back(api, tmp_path, release, auth):
         snapshot = save(etcd, tmp_path / "etcd.db")
 
     member = served("martlet", tmp_path / "martlet", auth)
-    measured("import", "migrate", "import", f"--snapshot={snapshot}", *founding(member))
+    measured("import", "snapshot", "restore", "--keep-revision", snapshot, *founding(member))
     with member:
         assert everything(member, revisions, leases) == expected
         check_logins(member, auth)
@@ -75,8 +75,8 @@ def test_from_etcd_and_back(api, tmp_path, release, auth):
     assert hashed["hashRevision"] == newest
 
     exported = tmp_path / "exported.db"
-    measured("export", "migrate", "export", f"--data-dir={member.directory}/data",
-             f"--output={exported}")
+    measured("export", "snapshot", "save", f"--data-dir={member.directory}/data",
+             exported)
     assert os.path.getsize(exported) % 512 == 32
     ours = martletutl("snapshot", "status", exported, "-w", "json").stdout
     assert ours == offline(release, "snapshot", "status", exported, "-w", "json").stdout
@@ -153,11 +153,11 @@ def test_a_database_file_is_taken_too(small, tmp_path):
     # The hole at its end, which etcd makes to grow into, is not read.
     os.truncate(database, 1 << 40)
     member = served("martlet", tmp_path / "m")
-    said = refused("migrate", "import", f"--snapshot={tmp_path}/data", *founding(member))
+    said = refused("snapshot", "restore", tmp_path / "data", *founding(member))
     assert f"use {database} with --skip-hash-check" in said
-    said = refused("migrate", "import", f"--snapshot={database}", *founding(member))
+    said = refused("snapshot", "restore", database, *founding(member))
     assert "snapshot missing hash but --skip-hash-check=false" in said
-    done = martletutl("migrate", "import", f"--snapshot={database}", "--skip-hash-check",
+    done = martletutl("snapshot", "restore", "--keep-revision", database, "--skip-hash-check",
                       *founding(member))
     assert "note: 1 alarms of the old cluster were not restored" in done.stderr
     with member:
@@ -175,7 +175,7 @@ def test_three_members_restore_one_file(small, tmp_path):
     try:
         for member in cluster.members:
             token = next(f for f in member.flags if f.startswith("--initial-cluster-token"))
-            martletutl("migrate", "import", f"--snapshot={snapshot}", token, *founding(member))
+            martletutl("snapshot", "restore", "--keep-revision", snapshot, token, *founding(member))
         cluster.start()
         leader = cluster.leader()
         for member in cluster.members:
@@ -249,18 +249,18 @@ def test_raised_revisions_stay_raised(small, tmp_path):
     # etcd's hash includes the record that marks a raised revision.
     saved, hashed = check(theirs)
     taken = served("martlet", tmp_path / "taken")
-    martletutl("migrate", "import", f"--snapshot={saved}", *founding(taken))
+    martletutl("snapshot", "restore", saved, "--keep-revision", *founding(taken))
     check(taken)
 
     # martletutl raises it, and it goes back to etcd, from a member that has run since and from one
     # that has not.
     ours = served("martlet", tmp_path / "ours")
-    martletutl("migrate", "import", f"--snapshot={snapshot}", *BUMP, *founding(ours))
+    martletutl("snapshot", "restore", snapshot, *BUMP, *founding(ours))
     data = f"--data-dir={ours.directory}/data"
-    martletutl("migrate", "export", data, f"--output={tmp_path}/untouched.db")
+    martletutl("snapshot", "save", data, f"{tmp_path}/untouched.db")
     with ours:
         assert ours.stop() == 0
-    martletutl("migrate", "export", data, f"--output={tmp_path}/started.db")
+    martletutl("snapshot", "save", data, f"{tmp_path}/started.db")
     check(ours)
     for release in sorted(ETCD_FOLDERS):
         for name in ("untouched", "started"):
@@ -270,9 +270,9 @@ def test_raised_revisions_stay_raised(small, tmp_path):
 
     # etcdutl raises it as it restores what martletutl exported.
     plain = served("martlet", tmp_path / "plain")
-    martletutl("migrate", "import", f"--snapshot={snapshot}", *founding(plain))
-    martletutl("migrate", "export", f"--data-dir={plain.directory}/data",
-               f"--output={tmp_path}/plain.db")
+    martletutl("snapshot", "restore", snapshot, "--keep-revision", *founding(plain))
+    martletutl("snapshot", "save", f"--data-dir={plain.directory}/data",
+               f"{tmp_path}/plain.db")
     raised = served("etcd", tmp_path / "raised", release="3.5")
     offline("3.5", "snapshot", "restore", tmp_path / "plain.db", *BUMP, *founding(raised))
     check(raised)
@@ -295,7 +295,7 @@ def test_members_of_etcd_are_replaced_in_place(tmp_path, release):
                 new.initial_cluster = old.initial_cluster
                 ours.append(new)
         for member in ours:
-            martletutl("migrate", "import", f"--snapshot={snapshot}", "--keep-members",
+            martletutl("snapshot", "restore", snapshot, "--keep-members",
                        f"--name={member.name}", f"--data-dir={member.directory}/data")
             member.start(wait=False)
         for member in ours:
@@ -317,7 +317,7 @@ def test_a_member_without_the_snapshot_gets_it_from_the_others(small):
     try:
         for member in cluster.members[:2]:
             token = next(f for f in member.flags if f.startswith("--initial-cluster-token"))
-            martletutl("migrate", "import", f"--snapshot={snapshot}", token, *founding(member))
+            martletutl("snapshot", "restore", snapshot, token, *founding(member))
         cluster.start()
         cluster.leader()
         late = cluster.members[2]
@@ -372,11 +372,10 @@ def test_damaged_and_other_files_are_refused(small, tmp_path):
         (tmp_path, "is a directory"),
     ]
     for path, reason in cases:
-        for command in (["migrate", "import", "--snapshot", path], ["snapshot", "restore", path]):
-            said = refused(*command, *ours)
-            assert reason in said, (path, said)
-            assert not target.exists()
-    said = refused("migrate", "import", "--snapshot", file("half", whole[:len(whole) // 2]), *ours,
+        said = refused("snapshot", "restore", path, *ours)
+        assert reason in said, (path, said)
+        assert not target.exists()
+    said = refused("snapshot", "restore", file("half", whole[:len(whole) // 2]), *ours,
                    "--skip-hash-check")
     assert "the file is truncated" in said
     # Pages that say that they are other pages, behind a checksum that holds.
@@ -384,7 +383,7 @@ def test_damaged_and_other_files_are_refused(small, tmp_path):
     for page in range(2, len(torn) // 4096):
         torn[page * 4096] ^= 0x40
     torn = file("torn", bytes(torn) + hashlib.sha256(torn).digest())
-    for command in (["migrate", "import", "--snapshot", torn, *ours], ["snapshot", "status", torn],
+    for command in (["snapshot", "restore", torn, *ours], ["snapshot", "status", torn],
                     ["hashkv", torn]):
         assert "damaged" in refused(*command)
     assert sorted(p.name for p in tmp_path.iterdir()) == [
@@ -395,13 +394,13 @@ def test_damaged_and_other_files_are_refused(small, tmp_path):
 def test_a_running_member_keeps_its_directory(small, tmp_path):
     snapshot, _, hashed = small
     member = served("martlet", tmp_path / "m")
-    martletutl("migrate", "import", f"--snapshot={snapshot}", *founding(member))
+    martletutl("snapshot", "restore", snapshot, *founding(member))
     data = f"--data-dir={member.directory}/data"
     with member:
         for command in (["defrag"], ["hashkv"], ["log"], ["db", "stats"],
-                        ["migrate", "export", f"--output={tmp_path}/x"]):
+                        ["snapshot", "save", f"{tmp_path}/x"]):
             assert "in use by another process" in refused(*command, data)
-        assert "not empty" in refused("migrate", "import", f"--snapshot={snapshot}", data)
+        assert "not empty" in refused("snapshot", "restore", snapshot, data)
         etcdctl(member, "put", "more", "data")
         own = save(member, tmp_path / "own.snapshot")
         flipped = own.read_bytes()
@@ -410,7 +409,7 @@ def test_a_running_member_keeps_its_directory(small, tmp_path):
         assert "expected sha256" in refused("snapshot", "restore", tmp_path / "flipped",
                                             f"--data-dir={tmp_path}/y")
         assert member.stop() == 0
-    martletutl("migrate", "export", data, f"--output={tmp_path}/x")
+    martletutl("snapshot", "save", data, f"{tmp_path}/x")
     done = json.loads(martletutl("hashkv", tmp_path / "x", "-w", "json").stdout)
     same = json.loads(martletutl("hashkv", own, "-w", "json").stdout)
     assert done == same
@@ -423,7 +422,7 @@ def test_what_only_the_log_has_is_not_left_out(tmp_path):
         member.kill()
         data = f"--data-dir={member.directory}/data"
         assert "not hashed" in martletutl("hashkv", data).stderr
-        martletutl("migrate", "export", data, f"--output={tmp_path}/x")
+        martletutl("snapshot", "save", data, f"{tmp_path}/x")
         shown = martletutl("db", "keys", f"--snapshot={tmp_path}/x", "--prefix=late").stdout
         assert shown == "late\ndata\n"
 
@@ -432,7 +431,7 @@ def test_what_only_the_log_has_is_not_left_out(tmp_path):
 def test_inspection(small, tmp_path):
     snapshot, expected, _ = small
     member = served("martlet", tmp_path / "m")
-    martletutl("migrate", "import", f"--snapshot={snapshot}", f"--wal-dir={member.directory}/logs",
+    martletutl("snapshot", "restore", "--keep-revision", snapshot, f"--wal-dir={member.directory}/logs",
                *founding(member))
     data = f"--data-dir={member.directory}/data"
     with member:
@@ -479,12 +478,12 @@ def test_inspection(small, tmp_path):
 @once
 def test_progress_is_for_terminals(small, tmp_path):
     snapshot, _, _ = small
-    done = martletutl("migrate", "import", f"--snapshot={snapshot}", f"--data-dir={tmp_path}/a")
+    done = martletutl("snapshot", "restore", snapshot, f"--data-dir={tmp_path}/a")
     assert "\r" not in done.stderr + done.stdout
     ours, theirs = pty.openpty()
     binary = str(pathlib.Path(martlet_binary()).parent / "martletutl")
     process = subprocess.Popen(
-        [binary, "migrate", "import", f"--snapshot={snapshot}", f"--data-dir={tmp_path}/b"],
+        [binary, "snapshot", "restore", snapshot, f"--data-dir={tmp_path}/b"],
         stdout=subprocess.DEVNULL, stderr=theirs)
     os.close(theirs)
     seen = b""
@@ -509,7 +508,7 @@ def test_an_interrupted_import_leaves_all_or_nothing(small, tmp_path):
         target = tmp_path / f"after-{milliseconds}"
         target.mkdir()
         process = subprocess.Popen(
-            [binary, "migrate", "import", f"--snapshot={snapshot}", f"--data-dir={target}/data"],
+            [binary, "snapshot", "restore", snapshot, f"--data-dir={target}/data"],
             stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         # Whenever it comes: there is no right moment to wait for.
         time.sleep(milliseconds / 1000)

@@ -196,10 +196,10 @@ def test_level_decides_what_is_written():
     with harness.Member("martlet", ["--log-level=error", "--warning-unary-request-duration=0s"]) \
             as member:
         harness.etcdctl(member, "put", "quiet", "value")
-        assert "slow request" not in member.log()
+        assert "request stats" not in member.log()
         assert put_level(member, '{"Level":"WARN"}') == 204
         harness.etcdctl(member, "put", "loud", "value")
-        lines = eventually("the line", lambda: [line for line in member.records() if "slow request" in str(line)])
+        lines = eventually("the line", lambda: [line for line in member.records() if "request stats" in str(line)])
         assert [line["method"] for line in lines] == ["/etcdserverpb.KV/Put"]
         assert lines[0]["level"] == "warn" and lines[0]["code"] == "OK"
         assert lines[0]["remote"].startswith("127.0.0.1:") and lines[0]["request size"] > 0

@@ -146,9 +146,6 @@ def test_a_low_limit_alone_is_no_reason_to_warn():
 def test_connections_wait_while_the_system_has_no_files(role):
     """Their number says nothing: the process has none left to accept with."""
     with running(role) as server, contextlib.ExitStack() as closing:
-        if role == "server":
-            # A new member opens files until it has reached its feature level.
-            wait_for_log(server, "the cluster is at feature level")
         old = eventually_served(server, closing)
         pid = server.process.pid
         soft, hard = resource.prlimit(pid, resource.RLIMIT_NOFILE)

@@ -22,7 +22,6 @@ def forms(text: str) -> dict[str, bytes]:
         "byte order mark": text.encode("utf-8-sig"),
         "UTF-16 with a mark": text.encode("utf-16"),
         "UTF-16, the other way round": b"\xfe\xff" + text.encode("utf-16-be"),
-        "UTF-16 without a mark": text.encode("utf-16-le"),
         "line ends of Windows": text.replace("\n", "\r\n").encode(),
         "all that Windows does": text.replace("\n", "\r\n").encode("utf-16"),
         "white space at the ends of lines": "".join(f"{line} \t \n" for line in lines).encode(),
@@ -76,6 +75,7 @@ def test_a_member_runs_by_a_file_of_windows(tmp_path):
     ("snapshot-count: \u20135\n", "\u2013 (U+2013) is not a hyphen"),
     ("name: a\n# gr\u00f6\u00dfe\n".encode("latin-1"), "line 2 is not UTF-8"),
     ("name: a\n".encode("utf-16")[:-1], "invalid UTF-16"),
+    ("name: a\n".encode("utf-16-le"), "UTF-16 without a byte order mark"),
 ])
 def test_the_cause_is_named(content, cause, tmp_path):
     path = tmp_path / "etcd.yaml"

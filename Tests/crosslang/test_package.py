@@ -114,10 +114,11 @@ def test_programs_need_nothing_of_the_toolchain(root):
 
 
 def test_there_is_no_icu(root):
-    """Its data takes more space than all else. It comes with Foundation, of which the server needs nothing."""
+    """Its data takes more space than all else. It comes with Foundation, of which the programs need only FoundationEssentials."""
     home = root / "usr/lib/martlet"
     assert not list(home.glob("*ICU*")) and not (home / "libFoundation.so").exists()
-    assert "Foundation" not in output("readelf", "-d", home / "martlet")
+    for program in PROGRAMS:
+        assert not re.search(r"ICU|libFoundation(?!Essentials)", output("ldd", home / program)), program
 
 
 def test_manual_pages_have_every_flag(root):
@@ -193,6 +194,7 @@ def test_settings_of_etcd_hold_too(root):
     settings = unit(root)
     assert settings["EnvironmentFile"] == ["-/etc/default/etcd", "-/etc/default/martlet"]
     assert settings["ExecStart"] == ["/usr/bin/martlet $DAEMON_ARGS"]
+    assert settings["ExecStartPre"] == ["+/bin/sh /usr/share/martlet/check-etcd-data"]
     assert settings["Alias"] == ["etcd.service"]
 
 
@@ -252,24 +254,9 @@ data
 <!-- stop 10.0.0.100 -->
 
 ```sh
-# An upgrade from a release that did not read etcd's settings, where there are some.
-echo ETCD_DATA_DIR=/var/lib/etcd/other >>/etc/default/etcd
-export DPKG_MAINTSCRIPT_PACKAGE=martlet
-sh -e /var/lib/dpkg/info/martlet.postinst configure 0.2.0
-! ls /etc/systemd/system/martlet.service.d 2>/dev/null
-sh -e /var/lib/dpkg/info/martlet.postinst configure 0.1.0
-grep ^Env /etc/systemd/system/martlet.service.d/own-settings.conf
-```
-
-```text
-EnvironmentFile=
-EnvironmentFile=-/etc/default/martlet
-```
-
-```sh
 dpkg --no-triggers --purge martlet
 ls -d /var/lib/martlet/data
-! ls /usr/bin/martlet /etc/default/martlet /usr/lib/martlet /etc/systemd/system/martlet.service.d 2>/dev/null
+! ls /usr/bin/martlet /etc/default/martlet /usr/lib/martlet 2>/dev/null
 ! ls -l /usr/bin/etcd /usr/bin/etcdctl /usr/bin/etcdutl 2>/dev/null
 ```
 """
@@ -293,8 +280,12 @@ etcdctl put kept yes
 
 ```sh
 dpkg --force-unsafe-io --no-triggers --install PACKAGE
+check='sh /usr/share/martlet/check-etcd-data'
+env ENVIRONMENT $check 2>&1 | grep 'would start empty'
+env ENVIRONMENT DAEMON_ARGS=--data-dir=/srv/etcd $check
 mv /var/lib/etcd/default /var/lib/martlet/data
 chown -R martlet: /var/lib/martlet
+env ENVIRONMENT $check
 ```
 
 ```sh background

@@ -80,17 +80,17 @@ def test_saving_and_what_is_made_of_a_snapshot(martlet_with_data, tmp_path) -> N
     seen = terminals.run([*restore, *restore_flags(tmp_path / "b"), "-w", "json"])
     assert seen.code == 0 and seen.stdout.startswith("{") and "[" not in seen.terminal, seen
 
-    seen = terminals.run([tool("martletutl"), "migrate", "export", f"--data-dir={tmp_path}/a/data",
-                          f"--output={tmp_path}/etcd.db"])
+    seen = terminals.run([tool("martletutl"), "snapshot", "save", f"--data-dir={tmp_path}/a/data",
+                          tmp_path / "etcd.db"])
     check_bars(seen.terminal, "measuring", "exporting")
-    assert seen.code == 0 and seen.stdout.startswith("exported "), seen
+    assert seen.code == 0 and seen.stdout.startswith("saved "), seen
 
 
 def test_importing(etcd_snapshot, tmp_path) -> None:
-    seen = terminals.run([tool("martletutl"), "migrate", "import", f"--snapshot={etcd_snapshot}",
+    seen = terminals.run([tool("martletutl"), "snapshot", "restore", etcd_snapshot,
                           *restore_flags(tmp_path)])
     check_bars(seen.terminal, "verifying", "importing")
-    assert seen.code == 0 and seen.stdout.startswith("imported "), seen
+    assert seen.code == 0 and seen.stdout.startswith("restored "), seen
 
 
 @pytest.mark.parametrize("terminal,words,variables", [

@@ -79,7 +79,7 @@ def test_snapshot(folder, tmp_path):
     saved.write_bytes(gzip.decompress((folder / "snap.db.gz").read_bytes()))
     program = os.path.join(os.path.dirname(martlet_binary()), "martletutl")
     member = Member("martlet", data_dir=str(tmp_path))
-    subprocess.run([program, "snapshot", "restore", saved, f"--data-dir={tmp_path}/data",
+    subprocess.run([program, "snapshot", "restore", saved, "--keep-revision", f"--data-dir={tmp_path}/data",
                     f"--name={member.name}", f"--initial-cluster={member.name}={member.peer_url}",
                     f"--initial-advertise-peer-urls={member.peer_url}"],
                    check=True, capture_output=True)

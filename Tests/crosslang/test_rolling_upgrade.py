@@ -1,7 +1,7 @@
-"""A cluster of a released version whose members are replaced by this one, one after the other, under
-load; then one goes back to the released version for a while. No call of etcdctl or of the client library
-fails, nothing acknowledged is lost or done twice, and the stores are equal in the end. Members of both
-versions work together meanwhile: they forward calls and send snapshots to each other."""
+"""A cluster of the last release whose members are replaced by this one, one after the other, under
+load; then all go back in the same way. No call of etcdctl or of the client library fails, nothing
+acknowledged is lost or done twice, and the stores are equal in the end. Each version leads members
+of the other meanwhile, and sends them snapshots."""
 
 import os
 import pathlib
@@ -14,8 +14,7 @@ from cluster_load import (API, LeaseKeeper, Load, check_equal_stores, check_line
                           eventually, leader_among)
 from harness import Cluster, Member, etcdctl, martlet_binary
 
-VARIABLE = "MARTLET_RELEASED_BIN_DIR"
-RELEASED = os.environ.get(VARIABLE, "")
+RELEASED = os.environ.get("MARTLET_RELEASED_BIN_DIR", "")
 # Whoever was away for a moment needs a snapshot. No call may fail, so a stall must not cause an election. Nor may a
 # leader that hands over need a snapshot from its successor, which would leave its writes without a result.
 FLAGS = ["--heartbeat-interval=50", "--election-timeout=3000", "--snapshot-count=100",
@@ -35,15 +34,11 @@ class ReplaceableMember(Member):
     """Runs the released version until it is told otherwise."""
 
     is_released = True
-    programs, level = RELEASED, 1
 
     def command(self) -> list[str]:
         words = super().command()
         if self.is_released:
-            words[0] = str(pathlib.Path(self.programs) / "martlet")
-        else:
-            # Keeps the way back open.
-            words.append(f"--max-feature-level={self.level}")
+            words[0] = str(pathlib.Path(RELEASED) / "martlet")
         return words
 
     def replace(self, is_released: bool, load: Load) -> None:
@@ -108,7 +103,7 @@ class LibraryPuts(Puts):
     def put(self):
         program = str(pathlib.Path(martlet_binary()).parent / "martlet-bench")
         done = subprocess.run(
-            [program, "library", "put", f"--endpoints={self.cluster.endpoints}", "--clients=3",
+            [program, "library", "put", f"--endpoints={self.cluster.endpoints}", "--clients=3", "--patient",
              "--total=1000", f"--key-size={len(self.KEY)}", "--key-space-size=1"],
             capture_output=True, text=True, timeout=300)
         if done.returncode != 0:
@@ -128,38 +123,26 @@ def version_of(api: API, member: Member, key: bytes) -> int:
 def installed(member: Member) -> int:
     """How many snapshots of a leader it has installed, by its log."""
     text = pathlib.Path(member.log_path).read_text(errors="replace")
-    return sum(text.count(words) for words in ("the leader's snapshot is installed", "applied snapshot"))
+    return text.count("applied snapshot")
 
 
-@pytest.mark.parametrize(("variable", "level"), [("MARTLET_0_6_0_BIN_DIR", 8), ("MARTLET_0_5_0_BIN_DIR", 8),
-                                                 ("MARTLET_0_4_0_BIN_DIR", 7),
-                                                 ("MARTLET_0_3_0_BIN_DIR", 6), (VARIABLE, 1)],
-                         ids=["0.6.0", "0.5.0", "0.4.0", "0.3.0", "0.2.0"])
-def test_rolling_upgrade(variable, level, api, tmp_path, monkeypatch):
-    monkeypatch.setattr(ReplaceableMember, "programs", os.environ.get(variable) or pytest.skip(f"{variable} is not set"))
-    monkeypatch.setattr(ReplaceableMember, "level", level)
+def test_rolling_upgrade(api, tmp_path):
     with ReleasedCluster("martlet", flags=FLAGS) as cluster:
         control, library = ControlPuts(cluster), LibraryPuts(cluster)
         with Load(api, cluster.members) as load:
             keeper = LeaseKeeper(api, cluster.members)
             for thread in (control, library, keeper):
                 thread.start()
-            # The leader last, as operators do it.
-            leader = leader_among(api, cluster.members)
-            followers = [member for member in cluster.members if member is not leader]
-            for member in [*followers, leader]:
-                member.replace(is_released=False, load=load)
-                if member is followers[0]:
-                    eventually("a snapshot from the released version to this one",
-                               lambda: installed(followers[0]) > 0)
-            # And one back: nothing that this version has written keeps the released one from it.
-            returned = next(member for member in cluster.members
-                            if member is not leader_among(api, cluster.members))
-            before = installed(returned)
-            returned.replace(is_released=True, load=load)
-            eventually("a snapshot from this version to the released one",
-                       lambda: installed(returned) > before)
-            returned.replace(is_released=False, load=load)
+            for is_released in (False, True):
+                # The leader last, as operators do it.
+                leader = leader_among(api, cluster.members)
+                for member in cluster.members:
+                    if member is not leader:
+                        before = installed(member)
+                        member.replace(is_released, load)
+                        eventually("a snapshot from the other version", lambda: installed(member) > before)
+                assert leader_among(api, cluster.members) is leader
+                leader.replace(is_released, load)
             keeper.finish()
             by_library, by_control = library.finish(), control.finish()
             history = load.stop()

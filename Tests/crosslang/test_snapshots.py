@@ -101,7 +101,7 @@ def test_under_load_and_restored_by_all(api, tmp_path, auth):
         if kind == "etcd":
             offline(release, "snapshot", "restore", snapshot, *founding(restored))
         else:
-            martletutl("snapshot", "restore", snapshot, *founding(restored))
+            martletutl("snapshot", "restore", snapshot, "--keep-revision", *founding(restored))
         with restored:
             assert everything(restored, revisions, leases) == expected
             check_logins(restored, auth)
@@ -111,7 +111,7 @@ def test_under_load_and_restored_by_all(api, tmp_path, auth):
                 back = save(restored, tmp_path / "back.db")
     # And back again, from etcd's own snapshot.
     again = served("martlet", tmp_path / "again", auth)
-    martletutl("snapshot", "restore", back, *founding(again))
+    martletutl("snapshot", "restore", back, "--keep-revision", *founding(again))
     with again:
         assert everything(again, revisions, leases) == expected
 

@@ -16,7 +16,7 @@ from harness import ROOT, Member, etcdctl
 from test_swift_programs import CHECKS, Program, running
 
 BUILD_SECONDS = 3600
-VERSION = "0.7.0"
+VERSION = "0.8.0"
 long = pytest.mark.skipif("MARTLET_LONG" not in os.environ, reason="takes many minutes")
 
 MANIFEST = """\

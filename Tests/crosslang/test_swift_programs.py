@@ -1,5 +1,5 @@
 """Programs that use the client library: those of `Sources/Client/Examples`, which go on when their member is killed and started
-again, and one that was written for a released version. The build of the tests compiles them.
+again. The build of the tests compiles them.
 
 test_swift_dependency.py builds the examples as packages of their own and runs the same checks on them."""
 
@@ -122,12 +122,3 @@ CHECKS = [every_job_is_done_once, calls_are_limited]
 def test_examples_survive_the_death_of_their_member(check):
     with Member("martlet") as member:
         check(pathlib.Path(martlet_binary()).parent, member)
-
-
-def test_what_was_written_for_a_release_works():
-    with Member("martlet") as member:
-        program = pathlib.Path(martlet_binary()).parent / "released-client"
-        done = subprocess.run([program, f"http://{member.endpoint}"], capture_output=True, text=True,
-                              timeout=ANSWER_SECONDS * 2)
-        assert done.returncode == 0, done.stdout + done.stderr
-        assert done.stdout.endswith("users\nendpoints\n")

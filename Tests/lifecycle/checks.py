@@ -195,7 +195,7 @@ def standby(world: Fleet) -> None:
     copy.copy_from(host)
     try:
         copy.server.start()
-        world.do("martletctl standby promote --yes", copy, done="was promoted", has_quorum=False)
+        world.do("martletctl standby promote --yes --allow-running-primary", copy, done="was promoted", has_quorum=False)
     except Violation as error:
         raise Violation(Belief.STANDBY, f"on a copy of the standby: {error}") from None
     has_writes(read(world.endpoint(copy)), writes, Belief.STANDBY, "a promoted copy")

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 
 import harness
 from certificates import Authority
-from runner.releases import LAST, RELEASES
+from runner import releases
 
 from lifecycle.beliefs import Belief, expect, patiently
 from lifecycle.clients import Endpoint
@@ -153,7 +153,7 @@ class Fleet(World):
         if "join" not in words:
             server.flags |= self.tuning
         if self.shape.is_old:
-            server.program = f"{os.environ[RELEASES[LAST].variable]}/martlet"
+            server.program = f"{os.environ[releases.VARIABLE]}/martlet"
         if self.encryption_keys:
             self.give_key(host)
         return host

@@ -6,13 +6,12 @@ import pathlib
 import random
 import shutil
 import signal
-import subprocess
 import sys
 import tempfile
 import threading
 
 from harness import ROOT
-from runner.releases import LAST, RELEASES
+from runner import releases
 from soak import make_stubs
 
 from lifecycle import plans, trial
@@ -75,11 +74,8 @@ def _reduce(plan: Plan, failure: str, folder: pathlib.Path, stubs: str) -> Plan:
 
 
 def _provide_last_release() -> None:
-    release = RELEASES[LAST]
     with _release_lock:
-        if not os.environ.get(release.variable):
-            os.environ[release.variable] = subprocess.check_output(
-                [ROOT / "Tests/build-released", release.commit], text=True).strip()
+        os.environ[releases.VARIABLE] = releases.directory()
 
 
 def _passes(plan: Plan, folder: pathlib.Path, stubs: str, options: argparse.Namespace) -> bool:

@@ -21,7 +21,7 @@ Json = dict[str, Any]
 # The errors after which an operator tries again.
 TEMPORARY = re.compile(
     "unhealthy cluster|not enough started members|leader changed|no leader|not leader|timed out|"
-    "deadline exceeded|in sync with leader|feature level|adopted and running|try again|SlowDown|"
+    "deadline exceeded|in sync with leader|adopted and running|try again|SlowDown|"
     "connection refused|connection (was )?(closed|reset|lost)", re.IGNORECASE)
 
 

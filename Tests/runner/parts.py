@@ -3,8 +3,7 @@
 import os
 import random
 
-from runner.python_tests import PYTEST, build_releases, python_tests
-from runner.releases import LAST, RELEASES
+from runner.python_tests import PYTEST, build_last_release, python_tests
 from runner.steps import ROOT, Step, command
 from runner.swift_builds import (
     ANNOTATIONS,
@@ -41,6 +40,8 @@ build = RELEASE.step(libraries)
 packages = command("Debian packages", "Tests/install --apt", build)
 tools = command("tools", "Tests/install --tests", packages)
 all_tools = command("further tools", "Tests/install --all", tools)
+# Beside the other tests, this build would take most of the time limit of the first test that needs it.
+go_packages = command("Go packages", ".build/venv/bin/python -m support.go", tools, PYTHONPATH="Tests:Tests/crosslang")
 
 
 def debug_steps(libraries: Step, omitted_tags: set[str], seeds: int) -> list[Step]:
@@ -70,7 +71,7 @@ PARTS = {
     ],
     "system": [
         tools,
-        build_releases([LAST], packages),
+        build_last_release(packages),
         # No step waits for these two, so they take the processor time that the others leave.
         command("Swift format", "nice -n 19 swift format lint --strict --recursive Package.swift Sources Tests"),
         command("models", "nice -n 19 Tests/models/run", tools),
@@ -80,10 +81,10 @@ PARTS = {
         command("Python lint", "Tests/lint-python", tools),
         command("generated code", "codegen/generate --check", tools),
         command("documentation", "Tests/documentation", tools),
-        python_tests("system", tools, releases=[LAST], workers=10),
+        python_tests("system", tools, go_packages, with_release=True, with_draft=True, workers=10),
     ],
     "exhaustive": [
-        python_tests("exhaustive", all_tools),
+        python_tests("exhaustive", all_tools, go_packages, with_release=True),
         swift_tests("coverage of the simulator", RELEASE, build, may_skip=False, arguments=["--filter", COVERAGE_TEST]),
     ],
     "etcd": [
@@ -91,8 +92,10 @@ PARTS = {
         swift_tests("Swift client with all servers", RELEASE, tools, may_skip=False,
                     arguments=["--filter", "^MartletClientTests"], variables={"MARTLET_ALL_SERVERS": "1"}),
     ],
-    "upgrades": [python_tests("upgrades", tools, releases=list(RELEASES))],
-    "release": [python_tests("release", all_tools), command("static link for arm64", "Tests/arm64/run static", all_tools)],
+    "release": [
+        python_tests("release", all_tools, with_draft=True),
+        command("static link for arm64", "Tests/arm64/run static", all_tools),
+    ],
     "languages": [python_tests("languages", all_tools, workers=1)],
     "benchmarks": [command(f"smoke run of {name}.py", f".build/venv/bin/python Tests/compare/{name}.py --smoke",
                            all_tools) for name in BENCHMARKS],
@@ -104,9 +107,9 @@ PARTS = {
         python_tests("seeds", tools, variables={"MARTLET_SEED": str(NEW_SEED)}),
     ],
     "fuzzers": [command(f"fuzzer of {name}", f"Tests/fuzz/{name}/run 60", libraries) for name in ("proto", "bolt")],
-    "long": [python_tests("long", all_tools, releases=[LAST], workers=3, variables=LONG_FORM)],
+    "long": [python_tests("long", all_tools, with_release=True, workers=3, variables=LONG_FORM)],
     "dependents": [python_tests("dependents", tools, workers=1, variables=LONG_FORM | REUSE_BORINGSSL)],
-    "endurance": [python_tests("endurance", tools, workers=1, releases=["0.3.0"], variables=LONG_FORM)],
+    "endurance": [python_tests("endurance", tools, workers=1, with_release=True, variables=LONG_FORM)],
     **{name: [command(name, f"Tests/systems/run {name}", all_tools)] for name in SYSTEMS},
 }
 

@@ -3,10 +3,10 @@
 import json
 import os
 import pathlib
-import subprocess
+import shutil
 from collections.abc import Mapping, Sequence
 
-from runner.releases import RELEASES
+from runner import releases
 from runner.steps import (
     CHECKS,
     IS_LONG,
@@ -22,18 +22,22 @@ from runner.steps import (
 PYTEST = ".build/venv/bin/pytest"
 # The tests mostly wait: for servers to start, for leases and tokens to expire.
 WORKERS = 6
+# The files of a release that the tests of packaging use, if the caller has them.
+GIVEN_FILES = os.environ.get("MARTLET_RELEASE_DIR")
+DRAFT = ROOT / ".build/draft"
 
 
-def build_releases(versions: Sequence[str], *needs: Step) -> Step:
-    commits = [RELEASES[version].commit for version in versions if not os.environ.get(RELEASES[version].variable)]
-    line = "Tests/build-released " + " ".join(commits) if commits else "true"
-    return command(f"build of {' and '.join(versions)}", line, *needs)
+def build_last_release(*needs: Step) -> Step:
+    line = "true" if os.environ.get(releases.VARIABLE) else f"Tests/build-released {releases.COMMIT}"
+    return command(f"build of {releases.VERSION}", line, *needs)
 
 
-def release_variables(versions: Sequence[str]) -> dict[str, str]:
-    return {variable: os.environ.get(variable)
-            or subprocess.check_output([ROOT / "Tests/build-released", commit], text=True).strip()
-            for commit, variable in (RELEASES[version] for version in versions)}
+def build_draft(*needs: Step) -> Step:
+    """Packages the current build. Beside the other tests, that can exceed the time limit of the first one that needs it."""
+    def run(log: pathlib.Path) -> list[Result]:
+        shutil.rmtree(DRAFT, ignore_errors=True)
+        return execute(["Sources/Packaging/release", "--draft", "--binaries=.build/release", f"--output={DRAFT}"], log, {})
+    return Step("draft of the release", run, needs)
 
 
 def run_pytest(part: str, arguments: Sequence[str], log: pathlib.Path, variables: Mapping[str, str]) -> list[Result]:
@@ -52,12 +56,19 @@ def run_pytest(part: str, arguments: Sequence[str], log: pathlib.Path, variables
     return results if has_failure(results) else results + failure
 
 
-def python_tests(part: str, *needs: Step, releases: Sequence[str] = (), workers: int = WORKERS,
-                 variables: Mapping[str, str] = {}) -> Step:
+def python_tests(part: str, *needs: Step, with_release: bool = False, with_draft: bool = False,
+                 workers: int = WORKERS, variables: Mapping[str, str] = {}) -> Step:
     # A test that hangs fails with its stack, and the others still run.
     seconds_max = 7200 if IS_LONG or "MARTLET_LONG" in variables else 600
     arguments = ["Tests/crosslang", "-v", f"--timeout={seconds_max}", f"-n{workers}", "--dist=loadfile",
                  "--no-loadscope-reorder"]
-    return Step(f"Python tests of {part}",
-                lambda log: run_pytest(part, arguments, log, {**CHECKS, **variables, **release_variables(releases)}),
-                [*needs, build_releases(releases, *needs)] if releases else needs)
+
+    def run(log: pathlib.Path) -> list[Result]:
+        released = {releases.VARIABLE: releases.directory()} if with_release else {}
+        packaged = {"MARTLET_RELEASE_DIR": GIVEN_FILES or str(DRAFT)} if with_draft else {}
+        return run_pytest(part, arguments, log, {**CHECKS, **variables, **released, **packaged})
+
+    builds = [build_last_release(*needs)] if with_release else []
+    if with_draft and not GIVEN_FILES:
+        builds.append(build_draft(*needs))
+    return Step(f"Python tests of {part}", run, [*needs, *builds])

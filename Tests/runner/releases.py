@@ -1,19 +1,16 @@
-"""The releases whose servers the tests run. Tests/build-released builds them from the git history."""
+"""The last release, whose server the tests run next to the current one."""
 
-from typing import NamedTuple
+import os
+import subprocess
+
+from runner.steps import ROOT
+
+VERSION = "0.7.0"
+COMMIT = "7f0cc6bf"
+# The environment variable that names the directory with its `martlet`.
+VARIABLE = "MARTLET_RELEASED_BIN_DIR"
 
 
-class Release(NamedTuple):
-    commit: str
-    # The environment variable that names the directory with its `martlet`.
-    variable: str
-
-
-RELEASES = {
-    "0.2.0": Release("cdf35704", "MARTLET_RELEASED_BIN_DIR"),
-    "0.3.0": Release("ed468cf7", "MARTLET_0_3_0_BIN_DIR"),
-    "0.4.0": Release("2b4167a6", "MARTLET_0_4_0_BIN_DIR"),
-    "0.5.0": Release("d04ea583", "MARTLET_0_5_0_BIN_DIR"),
-    "0.6.0": Release("1255ee0f", "MARTLET_0_6_0_BIN_DIR"),
-}
-LAST = list(RELEASES)[-1]
+def directory() -> str:
+    """Unless the variable is set, the first call builds the server from the git history."""
+    return os.environ.get(VARIABLE) or subprocess.check_output([ROOT / "Tests/build-released", COMMIT], text=True).strip()

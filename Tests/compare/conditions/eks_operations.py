@@ -18,10 +18,6 @@ from conditions.eks_cases import fill, writes
 from conditions.errors import Failure
 from conditions.sampler import sampling
 
-# The highest feature level of release 0.3.0.
-RELEASED_LEVEL = "--max-feature-level=6"
-# A store of a smoke run is too small for an index.
-INDEXED_KEYS_MIN = 30_000
 # On two busy cores, a snapshot for a client and the verification of a backup can take over an hour.
 OPERATION_SECONDS_MAX = 4 * 3600
 SMOKE_SECONDS_MAX = 300
@@ -166,35 +162,6 @@ def restore(servers: Deployment) -> Figures:
     return {"seconds": seconds, "memory_mb": memory_mb}
 
 
-def prepare_released(servers: Deployment) -> None:
-    servers.stop()
-    servers.restore()
-    if directory := os.environ.get("MARTLET_0_3_0_BIN_DIR"):
-        servers.members[0].program = os.path.join(directory, "martlet")
-    else:
-        servers.members[0].flags.append(RELEASED_LEVEL)
-        servers.notes.add(f"the store was written with {RELEASED_LEVEL}, because MARTLET_0_3_0_BIN_DIR is not set")
-    servers.start()
-    fill(servers)
-
-
-def upgrade(servers: Deployment) -> Figures:
-    member = servers.members[0]
-    servers.stop()
-    member.program = servers.server.program
-    member.flags = [flag for flag in member.flags if flag != RELEASED_LEVEL]
-    servers.start()
-
-    def is_indexed() -> bool:
-        # The conversion to format 4 builds the index. Release 0.4.0, as a baseline, adds it in place.
-        return (servers.key_count < INDEXED_KEYS_MIN or "\nmartlet_store_format 4" in member.metrics()
-                or '"indexed the store"' in member.whole_log())
-
-    with measured(servers, [member]) as figures:
-        wait_until(servers, "the index", is_indexed)
-    return figures
-
-
 CLUSTER = Setup(prepare, 1000, members=1, grows=True, is_without_etcd=True)
 ROWS = {"seconds": "duration, s", "pause_ms": "slowest write, ms", "p99_ms": "p99 latency of writes, ms",
         "elections": "elections", "idle_memory_mb": "anonymous memory before, MB"}
@@ -217,7 +184,4 @@ CASES = [
     operation("backup", "base snapshot and its verification", on_three_members(back_up), 6000),
     Case("eks-restore", "EKS's store: restore from the backup", CLUSTER, restore,
          {"seconds": "duration, s"}, seconds=300, is_check=True),
-    Case("eks-upgrade", "EKS's store in the format of release 0.3.0: building its index",
-         Setup(prepare_released, 600, members=1, is_without_etcd=True), upgrade, ROWS, seconds=300,
-         is_check=True),
 ]

@@ -7,6 +7,7 @@ import http.client
 import json
 import os
 import pathlib
+import re
 import shutil
 import stat
 import subprocess
@@ -14,6 +15,7 @@ import urllib.parse
 
 import pytest
 from cluster_load import eventually
+from damage import get
 from harness import Member
 from managed import ManagedCluster
 from member_tools import martletctl, succeed
@@ -204,6 +206,9 @@ def test_streams_are_logged_when_they_start(stubs, tmp_path):
         eventually("the lines", lambda: len(records(path)) == 19)
         for stream in streams:
             stream.cancel()
+        # A stream that the stop ends gets a second line.
+        ended = r'^grpc_server_handled_total\{.*grpc_method="(?:Observe|Snapshot)".* (\d+)$'
+        eventually("the ends", lambda: sum(map(int, re.findall(ended, get(server, "/metrics")[1], re.MULTILINE))) == 3)
         assert_lines(stopped_lines(server, path)[16:], [
             {"method": "Election/Observe", "key": "/secret/", "result": "OK"},
             {"method": "Election/Observe", "key": "/secret-vacant/", "result": "OK"},

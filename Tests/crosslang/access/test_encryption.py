@@ -21,7 +21,7 @@ from harness import START_SECONDS, Cluster, Member, etcdctl, martlet_binary
 from support.archives import extract
 from support.releases import each_released_folder
 from support.status import Step, remedy
-from support.unlinted import RELEASED, released
+from support.unlinted import released
 from support.v2 import ask, write
 
 pytestmark = pytest.mark.slow
@@ -128,7 +128,7 @@ def refusal(member, *flags):
 
 
 def restore(snapshot, member, *flags):
-    utl("snapshot", "restore", snapshot, f"--data-dir={data(member)}", f"--name={member.name}",
+    utl("snapshot", "restore", "--keep-revision", snapshot, f"--data-dir={data(member)}", f"--name={member.name}",
         f"--initial-cluster={member.name}={member.peer_url}",
         f"--initial-advertise-peer-urls={member.peer_url}", *flags)
 
@@ -248,26 +248,9 @@ def test_missing_or_wrong_key(new_key, tmp_path):
                             ["hashkv"], ["defrag"], ["snapshot", "save", tmp_path / "s.db"]]:
                 done = utl(*command, f"--data-dir={data(member)}", *flags, check=False)
                 assert (done.returncode, done.stdout) == (1, "") and reason in done.stderr
-        assert "--max-feature-level below 3" in refusal(member, flag(key), "--max-feature-level=2")
         assert fingerprint(data(member)) == before
         member.start()
         written.check_served(member)
-
-
-@pytest.mark.release("0.2.0")
-def test_released_version_refuses_the_directory(new_key):
-    """The directory's format rises although the cluster's level is held back."""
-    cluster = Cluster("martlet", size=2)
-    member, holder = cluster.members
-    member.flags.append(flag(new_key()))
-    holder.flags.append("--max-feature-level=1")
-    with cluster:
-        written = Secrets().write(member)
-        member.stop()
-        written.check_files(True, data(member))
-        words = [f"{RELEASED}/martlet", *Member.command(member)[1:]]
-        member.command = lambda: words
-        assert "written by a newer" in refusal(member)
 
 
 def test_single_member_with_a_damaged_data_key(new_key):
@@ -443,7 +426,6 @@ def test_tools_report_a_damaged_store(is_encrypted, new_key, tmp_path):
     flags = [flag(new_key())] * is_encrypted
     with Member("martlet", flags) as member:
         store = data(member) / "member/db/store.mdb"
-        eventually("format 4", lambda: b"\nmartlet_store_format 4" in metrics(member))
         etcdctl(member, "put", "large", stdin=secrets.token_urlsafe(90_000))
         assert member.stop() == 0
         source = [f"--data-dir={data(member)}", *flags]

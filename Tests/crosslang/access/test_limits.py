@@ -16,9 +16,8 @@ import pytest
 from cluster_load import API, eventually
 from damage import get
 from harness import STEADY, Cluster, Member, etcd_program, etcdctl
-from member_tools import catch_up, fail, martletctl, succeed, tool
+from member_tools import fail, martletctl, succeed, tool
 from sidecars import proxy
-from support.releases import needs_release, use_released_version
 from support.sessions import Session, http, refusal
 from support.status import Operator, Step, remedy
 
@@ -367,24 +366,6 @@ def test_limits_survive_restarts_and_restores(tmp_path):
     finally:
         for member in copies:
             member.close()
-
-
-@needs_release
-def test_a_released_member_must_be_upgraded_first():
-    cluster = Cluster("martlet")
-    new, _, old = cluster.members
-    use_released_version(old)
-    with cluster:
-        words = ("limit", "set", "--prefix=a", "--keys=1", "--command-timeout=60s")
-        assert "feature level 6" in fail(new, "--max-feature-level: m3\n", *words).stderr
-        assert limits(new) == {}
-        for key in ("a1", "a2"):
-            succeed(new, "put", key, "v")
-        old.stop()
-        del old.command
-        catch_up([old.start()])
-        succeed(new, *words)
-        fail(old, "prefix:a allows 1 key", "put", "a3", "v")
 
 
 @pytest.mark.long

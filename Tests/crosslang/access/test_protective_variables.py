@@ -52,6 +52,7 @@ def test_the_first_response_requires_the_password(tmp_path, request):
     ({"ETCD_CFG_CLIENT_CERT_AUTH": "true"}, "Set ETCD_CLIENT_CERT_AUTH instead"),
     ({"ETCD_CONFIG_FILE": "etcd.yaml", "ETCD_ENCRYPTION_KEY_FILE": "key"}, "encryption-key-file in etcd.yaml"),
     ({"ETCD_CONFIG_FILE": "etcd.yaml", "ETCD_AUTO_TLS": "true"}, "auto-tls in etcd.yaml"),
+    ({"ETCD_CONFIG_FILE": "etcd.yaml", "ETCD_BACKUP_URL": "file:///backup"}, "backup-url in etcd.yaml"),
     ({"ETCD_START_FROM_SNAPSHOT": "yes"}, "snapshot restore"),
     ({"ETCD_DISASTER_RECOVERY": "yes"}, "ETCD_BACKUP_URL")])
 def test_a_request_that_cannot_be_met_fails_the_start(tmp_path, variables, message):

@@ -11,7 +11,6 @@ pytestmark = pytest.mark.exhaustive
 def test_a_read_replica_gets_certificates_but_no_keys(tmp_path):
     with OldCluster(size=1) as cluster:
         voter, replica = cluster.old[0], OldMember("r", cluster.home, "http")
-        cluster.wait_for_level()
         cluster.old_ctl("member", "add", "r", "--read-replica", f"--peer-urls={replica.old_peer_url}")
         cluster.members.append(replica)
         cluster.old.append(replica)
@@ -21,7 +20,6 @@ def test_a_read_replica_gets_certificates_but_no_keys(tmp_path):
         file.write_text("".join(flag[2:].replace("=", ": ", 1) + "\n" for flag in replica.command()[1:]))
         replica.command = lambda: [martlet_binary(), f"--config-file={file}"]
         replica.start()
-        cluster.wait_for_level()
         assert "must be a voter" in replica.adopt_fails()
         cluster.convert()
         replica.restart(replica.plain_command())

@@ -23,7 +23,6 @@ def identities(listing: subprocess.CompletedProcess) -> tuple:
 def test_clients_write_throughout(security, tmp_path):
     with OldCluster(security, flags=(STEADY,)) as cluster:
         a, b, c = members = cluster.old
-        cluster.wait_for_level()
         before = identities(cluster.old_ctl("member", "list", "-w=json"))
         old_files = cluster.old_files("app") if security == "own" else None
         if old_files:
@@ -94,7 +93,6 @@ def test_self_signed_certificates_and_passwords():
         for command in ("user add root:secret", "user grant-role root root", "auth enable"):
             cluster.old_ctl(*command.split())
         cluster.old_flags.append("--user=root:secret")
-        cluster.wait_for_level()
         assert "need another port" in a.fails(command=[martlet_binary(), "adopt", f"--data-dir={a.data}"])
         for member in cluster.old:
             member.adopt(*([cluster.invite()] if member is not a else []))
@@ -128,7 +126,6 @@ def test_single_member_from_etcd_keeps_its_other_settings(tmp_path):
         variables = [f"ETCD_{name.upper().replace('-', '_')}={value}" for name, _, value in pairs]
         service = ["env", f"--chdir={tmp_path}", *variables, martlet_binary()]
         member.start(command=service)
-        cluster.wait_for_level()
         member.adopt()
         member.stop()
         assert "its usual flags" in member.fails(command=member.plain_command())

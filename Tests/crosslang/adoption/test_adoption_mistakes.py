@@ -1,6 +1,5 @@
 """Mistakes and kills during `martlet adopt` lose nothing."""
 
-import os
 import shutil
 
 import pytest
@@ -25,7 +24,6 @@ def kill_during_start(member: OldMember) -> None:
 def test_mistakes_and_kills(tmp_path):
     with OldCluster() as cluster, ManagedCluster(1) as other:
         a, b, c = cluster.old
-        cluster.wait_for_level()
         cluster.old_ctl("put", "key", "kept")
         assert "Check --data-dir" in a.adopt_fails(f"--data-dir={tmp_path}/missing")
         assert "already managed" in a.adopt_fails(f"--data-dir={other.members[0].data}")
@@ -85,7 +83,6 @@ def test_mistakes_and_kills(tmp_path):
 def test_authorities_of_a_lost_member_are_replaced():
     with OldCluster() as cluster:
         a = cluster.old[0]
-        cluster.wait_for_level()
         a.adopt()
         a.restart()
         a.stop()
@@ -94,16 +91,3 @@ def test_authorities_of_a_lost_member_are_replaced():
         cluster.admin_config.unlink()
         a.start()
         cluster.convert()
-
-
-@pytest.mark.parametrize("release", ["held", pytest.param("0.3.0", marks=pytest.mark.release("0.3.0"))])
-def test_all_members_must_be_upgraded(release):
-    cluster = OldCluster()
-    a, _, c = cluster.old
-    if release == "held":
-        c.flags.append("--max-feature-level=6")
-    else:
-        c.program = f"{os.environ['MARTLET_0_3_0_BIN_DIR']}/martlet"
-    with cluster:
-        assert "Upgrade all members first" in a.adopt_fails()
-        assert not {"settings", "tls", "adopting"} & {path.name for path in a.data.iterdir()}

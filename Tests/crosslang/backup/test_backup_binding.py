@@ -1,7 +1,6 @@
 """A history is bound to one target and one writer: missing mounts, unshared and older directories, and copies of a member."""
 # ruff: noqa: F811
 
-import os
 import re
 import shutil
 import subprocess
@@ -124,29 +123,3 @@ def test_a_moved_member_continues_its_history(site, move):
         "the upload", lambda: "works again" in moved.whole_log(), seconds=120, pause=1)})
     backups.wait_for_backup(moved, site.target)
     assert len({item.history for item in backups.objects(site.target)}) == 1
-
-
-@pytest.mark.exhaustive
-@pytest.mark.release("0.4.0")
-def test_an_upgrade_while_the_target_is_not_mounted(site):
-    member, standby = site.primary, site.member(f"--standby-of={site.url}")
-    for old in (member, standby):
-        old.command = lambda old=old: [f"{os.environ['MARTLET_0_4_0_BIN_DIR']}/martlet", *Member.command(old)[1:]]
-    site.begin().stop()
-    standby.start()
-    away = site.target.rename(site.folder / "away")
-    del member.command
-    member.flags.append("--max-feature-level=7")
-    remedy(member.start(), FAILS, {"must be mounted": lambda _: away.rename(site.target)})
-    site.put("level 7")
-    wait_for_value(standby, "level 7")
-
-    def upgrade(_) -> None:
-        standby.stop()
-        del standby.command
-        standby.start()
-    member.stop()
-    member.flags.pop()
-    succeed(member.start(), "put", "key", "level 8")
-    remedy(standby, "the standby cannot follow the backup", {"upgrade it": upgrade})
-    wait_for_value(standby, "level 8")

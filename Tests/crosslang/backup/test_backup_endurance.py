@@ -1,4 +1,4 @@
-"""A managed cluster of 0.3.0 backs up Kubernetes' objects to S3 while it is upgraded, encrypted and disturbed.
+"""A managed cluster of the last release backs up Kubernetes' objects to S3 while it is upgraded, encrypted and disturbed.
 
 It is not part of the gate. Tests/README.md has the command."""
 
@@ -21,14 +21,14 @@ from managed import ManagedCluster, ManagedMember, program
 from s3_servers import BUCKET, Relay, S3Server, s3_server
 from support import kubernetes_objects
 from support.fixtures import api  # noqa: F401
+from support.releases import released_program
 from support.status import Operator, remedy
 
-PREVIOUS = os.environ.get("MARTLET_0_3_0_BIN_DIR")
 SECONDS = 60 * float(os.environ.get("MARTLET_MINUTES", "30"))
 OUTAGE_SECONDS = SECONDS / 6
 WRITES_PER_SECOND = 10
 
-pytestmark = [pytest.mark.long("endurance"), pytest.mark.release("0.3.0")]
+pytestmark = [pytest.mark.long("endurance"), pytest.mark.release]
 
 
 def digest(value: bytes) -> bytes:
@@ -40,7 +40,7 @@ class UpgradedMember(ManagedMember):
 
     def command(self) -> list[str]:
         words = super().command()
-        return words if self.is_upgraded else [f"{PREVIOUS}/martlet", *words[1:]]
+        return words if self.is_upgraded else [released_program(), *words[1:]]
 
     def restart(self, *flags: str) -> None:
         assert self.stop() == 0, self.log()

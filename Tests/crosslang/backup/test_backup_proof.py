@@ -5,7 +5,6 @@ import copy
 import ctypes
 import datetime
 import json
-import os
 import pathlib
 import queue
 import re
@@ -18,6 +17,7 @@ from collections.abc import Iterator
 import pytest
 from backups import BackupObject, backup, objects, revision, wait_for_backup
 from cluster_load import eventually
+from damage import crc32c
 from harness import Cluster, Member
 from member_tools import succeed
 from s3_servers import Exchange, Relay, error, no_fault, s3_server
@@ -28,8 +28,6 @@ from support.status import Operator, remedy, update_peer_url
 pytestmark = pytest.mark.slow
 
 RELEASED = pathlib.Path(__file__).parents[2] / "released/ed468cf7/encrypted-and-backup.tar.gz"
-# The programs of 0.3.0, whose stopping leader has no fence.
-UNFENCED = os.environ.get("MARTLET_0_3_0_BIN_DIR", "")
 SECRET = "Zq8vKx3mWp7TfR2c"
 FAILED = "the verification of the backup has failed"
 
@@ -99,17 +97,10 @@ def unreplaced(target: pathlib.Path) -> Iterator[None]:
 
 
 @pytest.mark.exhaustive
-@pytest.mark.parametrize("programs", [
-    pytest.param("", id="current"),
-    pytest.param(UNFENCED, id="0.3.0", marks=pytest.mark.release("0.3.0")),
-])
-def test_a_stopping_leader_leaves_its_successors_objects_alone(api, target, key, programs):  # noqa: F811
+def test_a_stopping_leader_leaves_its_successors_objects_alone(api, target, key):  # noqa: F811
     cluster = Cluster("martlet", flags=[f"--backup-url=file://{target}"])
-    for member in cluster.members if programs else []:
-        member.command = lambda member=member: [f"{programs}/martlet", *Member.command(member)[1:]]
 
     def start_with_key(member: Member) -> None:
-        vars(member).pop("command", None)
         member.flags = [*member.flags, f"--encryption-key-file={key}"]
         member.start()
 
@@ -185,7 +176,51 @@ def test_a_rotated_key_is_used_without_a_restart(target, key, tmp_path):
         put(member, SECRET)
         wait_for_backup(member, target)
     assert restored(f"file://{target}", f"--backup-key-file={key}") == SECRET
-    backup("verify", f"--from=file://{target}", f"--backup-key-file={key},{old}")
+    backup("verify", f"--from=file://{target}", f"--backup-key-file={key}")
+    assert backup("verify", f"--from=file://{target}", f"--backup-key-file={old}", check=False).returncode != 0
+
+
+def first_value(target, key) -> str:
+    return backup("get", "first", "--rev=2", "--print-value-only", f"--from=file://{target}", f"--backup-key-file={key}").stdout
+
+
+def test_the_current_key_restores_every_point_after_rotations_of_a_stopped_member(target, key, tmp_path):
+    new = tmp_path / "new.key"
+    with Member("martlet", [f"--backup-url=file://{target}", f"--encryption-key-file={key}"]) as member:
+        Operator(member).wait_until_healthy()
+        succeed(member, "put", "first", SECRET)
+        for number in (2, 3):
+            wait_for_backup(member, target)
+            member.stop()
+            for letter in "bc":
+                new.write_text(f"{number}{letter}" * 32)
+                command = f"martletutl key rotate --data-dir {member.directory}/data --encryption-key-file {key} --new-key-file {new}"
+                assert Operator(member).run(command).returncode == 0
+                new.rename(key)
+            put(member.start())
+            eventually("a base snapshot with the new key", lambda number=number: len(bases(target)) >= number)
+            Operator(member).wait_until_healthy()
+    assert SECRET in first_value(target, key)
+    backup("verify", f"--from=file://{target}", f"--backup-key-file={key}")
+
+
+def test_a_key_that_the_members_no_longer_know_is_reported(target, key, tmp_path):
+    new = tmp_path / "new.key"
+    new.write_text("2b" * 32)
+    with Member("martlet", [f"--backup-url=file://{target}", f"--backup-key-file={key}"]) as member:
+        Operator(member).wait_until_healthy()
+        succeed(member, "put", "first", SECRET)
+        wait_for_backup(member, target)
+
+        def restart(keys: str) -> None:
+            member.stop()
+            member.flags[-1] = f"--backup-key-file={keys}"
+            put(member.start())
+
+        restart(str(new))
+        remedy(member, "does not restore the backup's earlier points", {"CURRENT,EARLIER": lambda _: restart(f"{new},{key}")})
+        eventually("a base snapshot that carries it", lambda: len(bases(target)) >= 3)
+    assert SECRET in first_value(target, new)
 
 
 def test_a_new_base_snapshot_shows_no_gap(target, key, tmp_path):
@@ -202,9 +237,8 @@ def test_a_new_base_snapshot_shows_no_gap(target, key, tmp_path):
         backup("verify", f"--from=file://{target}", f"--backup-key-file={key},{old}")
 
 
-@pytest.mark.parametrize("flags", [[], ["--max-feature-level=6"]], ids=["recorded", "level 6"])
-def test_a_leader_without_the_key_uploads_nothing(target, key, flags):
-    with Member("martlet", [f"--backup-url=file://{target}", *flags, f"--backup-key-file={key}"]) as member:
+def test_a_leader_without_the_key_uploads_nothing(target, key):
+    with Member("martlet", [f"--backup-url=file://{target}", f"--backup-key-file={key}"]) as member:
         Operator(member).wait_until_healthy()
         member.stop()
         key_flag = member.flags.pop()
@@ -222,15 +256,6 @@ def test_a_leader_without_the_key_uploads_nothing(target, key, flags):
         wait_for_backup(member, target)
     assert all(map(is_encrypted, objects(target)))
     assert restored(f"file://{target}", key_flag) == SECRET
-
-
-def crc32c(data: bytes) -> int:
-    crc = 0xFFFFFFFF
-    for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ (0x82F63B78 if crc & 1 else 0)
-    return crc ^ 0xFFFFFFFF
 
 
 def decompressed(frame: bytes, length: int) -> bytes:
@@ -271,7 +296,7 @@ def test_a_verification_compares_the_values_with_the_clusters(target):
         assert "differ from the cluster's" in failures[0]["cause"]
         wait_until_verified(operator, put(member, "later"))
         assert metric(member, "verification_failures_total") == 1 and metric(member, "verified_revision") == 3
-        assert "restorable to revision 3" in operator.run("martletctl status").stdout
+        assert " ago, at revision 3" in operator.run("martletctl status").stdout
         member.stop()
         assert not list(pathlib.Path(member.directory).glob("data/member/verification-*"))
     assert restored(f"file://{target}") == "later"
@@ -393,6 +418,8 @@ def test_an_upgraded_member_continues_the_backup_of_0_3_0(target, tmp_path):
     with Member("martlet", flags, data_dir=str(tmp_path)) as member:
         assert json.loads(succeed(member, "get", "", "--from-key", "-w", "json").stdout)["kvs"] == old_pairs
         update_peer_url(member)
+        # A prefix at its limit is a warning.
+        succeed(member, "limit", "remove", "--prefix=limited/")
         assert wait_until_verified(Operator(member), old_revision)["is_rebuilt"]
         put(member, "new")
         wait_for_backup(member, target)

@@ -19,7 +19,6 @@ from cluster_load import API, eventually
 from harness import Cluster, Member, free_port, martlet_binary
 from member_tools import martletctl, succeed
 from s3_servers import Exchange, Relay, S3Member, S3Server, hang_up, no_fault, s3_server
-from support.releases import needs_release, use_released_version
 from support.status import Operator, remedy, update_peer_url
 
 pytestmark = pytest.mark.slow
@@ -346,26 +345,3 @@ def test_a_bad_setting_fails_the_start(target, flags, message):
         assert message in member.log() and "hunter2" not in member.log()
     finally:
         member.close()
-
-
-@needs_release
-def test_the_backup_begins_when_the_last_member_is_upgraded(target):
-    cluster = Cluster("martlet", size=2)
-    new, old = cluster.members
-    new.flags.append(f"--backup-url=file://{target}")
-    use_released_version(old)
-    with cluster:
-        operator = Operator(new)
-        assert operator.wait_for_problem("the backup has not begun")["cause"].endswith(f": {old.name}")
-        eventually("the log line", lambda: "the backup needs feature level 5" in new.whole_log())
-        assert not objects(target)
-        old.kill()
-        del old.command
-        old.start()
-
-        def restart_with_url(_) -> None:
-            old.kill()
-            old.flags.append(f"--backup-url=file://{target}")
-            old.start()
-        remedy(operator, "--backup-url", {f"Restart m2 with --backup-url file://{target},": restart_with_url})
-        put(new, target)

@@ -35,7 +35,7 @@ def test_the_backup_moves(site, by):
     succeed(primary, "put", "key", "moved")
     assert CLOSED in Operator(forgotten).wait_for_problem(NOT_FOLLOWING)["cause"]
     assert damage.metrics(forgotten)["martlet_standby_following"] == 0
-    done = martletctl(forgotten, *PROMOTE)
+    done = martletctl(forgotten, *PROMOTE, "--allow-running-primary")
     assert CLOSED in done.stderr and "nothing" not in done.stdout
     assert CLOSED in backups.restore(site.member(), site.url).stderr
 
@@ -168,7 +168,7 @@ def test_a_standby_is_restarted_before_it_has_read_the_new_recovery_key(site):
         away.rename(site.target.parent)
         standby.wait_until_healthy()
         Operator(remote).wait_until_healthy()
-        remote.ctl(*PROMOTE)
+        remote.ctl(*PROMOTE, "--allow-running-primary")
         remote.ctl("put", "key", "promoted")
 
 

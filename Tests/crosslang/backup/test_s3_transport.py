@@ -153,12 +153,12 @@ def test_the_certificate_is_verified(bucket, authority):
         assert relay.requests == []
 
 
-def test_the_common_name_counts_only_without_alternative_names(bucket, authority):
+def test_only_an_alternative_name_identifies_the_server(bucket, authority):
     def result(common_name: str, san: str) -> str:
         with bucket.serve(authority.issue("named", common_name, san=san)) as relay:
             return get(relay.environment() | ONCE | {"AWS_CA_BUNDLE": authority.certificate})
-    assert result("127.0.0.1", "") == "4"
-    assert "not 127.0.0.1" in result("127.0.0.2", "")
+    assert result("other", "IP:127.0.0.1") == "4"
+    assert "reissue it with this name in subjectAltName" in result("127.0.0.1", "")
     assert "not 127.0.0.1" in result("127.0.0.1", "DNS:other.localhost")
 
 

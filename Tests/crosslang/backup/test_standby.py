@@ -26,6 +26,7 @@ from console import Console, base64_of
 from harness import START_SECONDS, Member, etcd_program, etcdctl, free_port
 from member_tools import fail, martletctl, rows, settings, succeed, tool, wait_for_log
 from support import fixtures
+from support.load_clients import repeating
 from support.slow_sync import FaultyDisk
 from support.status import Operator, remedy
 
@@ -177,7 +178,7 @@ def test_serves_reads_and_rejects_the_rest(site):
             watch.kill()
     assert [row[2:5] for row in rows(standby)] == [["standby", standby.peer_url, f"http://{standby.endpoint}"]]
     assert "errors" not in json.loads(succeed(standby, "endpoint", "status", "-w", "json").stdout)[0]["Status"]
-    assert "is a standby\n" in succeed(standby, "snapshot", "save", str(site.folder / "snapshot.db")).stderr
+    assert "is a standby\n" in succeed(standby, "snapshot", "save", "--allow-stale", str(site.folder / "snapshot.db")).stderr
     succeed(standby, "scrub")
     assert "read-only standby" in succeed(standby, "status").stdout
     assert "[+]following ok" in damage.get(standby, "/readyz?verbose")[1]
@@ -365,6 +366,7 @@ def test_authentication_and_encryption(site):
     fail(standby, "user name is empty", "get", "app/a", "--consistency=s")
     fail(standby, "permission denied", "--user=app:word", *PROMOTE)
     fail(standby, "require the role root", "--user=app:word", "standby", "status")
+    site.primary.stop()
     martletctl(standby, root, *PROMOTE)
     succeed(standby, root, "put", "new", "v")
     standby.stop()
@@ -496,7 +498,7 @@ def test_promotion(site):
     assert len({item.history for item in backups.objects(site.backup)}) == 1
 
     done = promote_on_terminal(standby, "y")
-    assert "Behind:" in done.stdout and f"begins at revision {last + RAISE}" in done.stdout, done.stderr
+    assert "Behind:" in done.stdout and f"begins at revision {backups.revision(standby)}" in done.stdout, done.stderr
     assert header(standby)["cluster_id"] != old["cluster_id"]
     assert value(standby, "a") == "2"
     fail(standby, "has been compacted", "get", "a", f"--rev={last}")
@@ -559,7 +561,7 @@ def test_interrupted_promotion_is_completed(site):
         for name in done:
             copy_sparsely(after / name, live / name)
         now = header(standby.start())
-        assert (now["cluster_id"], now["revision"]) == (cluster, last + RAISE)
+        assert now["cluster_id"] == cluster and now["revision"] > last + RAISE
         succeed(standby, "put", "b", "v")
         standby.kill()
         shutil.rmtree(live)
@@ -590,6 +592,21 @@ def test_kills_during_promotion(site):
         standby.start()
         if not is_decided:
             martletctl(standby, *PROMOTE)
-        assert backups.revision(standby) == last + RAISE
+        assert backups.revision(standby) > last + RAISE
         assert value(standby, "a") == "v"
         standby.close()
+
+
+def test_a_promotion_is_refused_while_the_primary_runs(site):
+    site.primary.start()
+    standby = site.standby()
+    wait_for(standby.start(), site.put("a"))
+    assert "--allow-running-primary" in fail(standby, 'is still running, with "primary"', *PROMOTE).stderr
+
+    # A primary that the standby cannot reach shows itself only in the backup.
+    succeed(site.primary, "member", "update", "primary", f"--peer-urls=http://127.0.0.1:{free_port()}")
+    wait_for(standby, site.put("b"))
+    with repeating(lambda: succeed(site.primary, "put", "c", "v"), pause=0.1):
+        fail(standby, "its backup is growing", *PROMOTE)
+        martletctl(standby, *PROMOTE, "--allow-running-primary")
+    succeed(standby, "put", "d", "v")

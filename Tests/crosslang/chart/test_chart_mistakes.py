@@ -21,6 +21,7 @@ def rejection(values: dict) -> str:
     ({"persistence.sise": "1Gi"}, "sise"),
     ({"resources.memory": "1Gi"}, "memory"),
     ({"replicaCount": 10}, "replicaCount"),
+    ({"replicaCount": 0, "persistentVolumeClaimRetentionPolicy": {"enabled": True, "whenScaled": "Delete"}}, "would delete all data"),
     ({"managed": "false"}, "managed"),
     ({"recover": "pod-1"}, "recover"),
     ({"enabled": False}, "only for a parent chart"),
@@ -98,7 +99,7 @@ def test_a_value_without_effect_gets_a_warning(values, change):
     assert "annotations" not in after
 
 
-def test_unusual_values_of_earlier_releases_are_accepted():
+def test_unusual_values_are_accepted():
     values = {"updateStrategy": None, "encryption.keyFilename": None, "global.compatibility": True,
               "extraEnvVars": [{"name": "ETCD_ROOT_PASSWORD_FILE", "value": "/a"}]}
     assert find(render(nested(values)), "StatefulSet")["spec"]["updateStrategy"] == {"rollingUpdate": {"partition": 0}}

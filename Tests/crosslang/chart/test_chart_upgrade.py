@@ -16,7 +16,7 @@ def upgrade(tmp_path):
     file = chart / "templates/_running.tpl"
     file.write_text(re.sub(r'lookup "\S+" "\w+" \S+', 'get ($.Files.Get "live.json" | fromJson)', file.read_text()))
 
-    def run(pods: str, arguments=("pod",), **values) -> dict:
+    def run(pods: str, arguments=("pod",), claim=None, **values) -> dict:
         """`pods` has a character for each: ready (+), not ready (-), terminating (t) or missing (m)."""
         template = {"spec": {"containers": [{"name": "etcd", "args": arguments}]}}
         live = {"demo-etcd": {"spec": {"replicas": len(pods), "template": template}}}
@@ -24,6 +24,7 @@ def upgrade(tmp_path):
             live[f"demo-etcd-{ordinal}"] = {} if state == "m" else {
                 "metadata": {"deletionTimestamp": "2030-01-01T00:00:00Z"} if state == "t" else {},
                 "status": {"conditions": [{"type": "Ready", "status": str(state != "-")}]}}
+        live["demo-etcd-snapshotter"] = {"metadata": {"annotations": claim}} if claim else {}
         (chart / "live.json").write_text(json.dumps(live))
         return find(render({"replicaCount": len(pods)} | values, chart=chart), "StatefulSet")
 
@@ -52,3 +53,11 @@ def test_scaling_down_to_pods_that_are_down_is_refused(upgrade):
 def test_a_rolling_update_from_etcd_is_refused(upgrade):
     with pytest.raises(HelmError, match="runs etcd"):
         upgrade("+++", arguments=None)
+
+
+def test_the_snapshots_of_bitnamis_chart_are_not_deleted(upgrade):
+    owned = {"meta.helm.sh/release-name": "demo"}
+    with pytest.raises(HelmError, match="would delete the snapshots"):
+        upgrade("+++", claim=owned)
+    assert upgrade("+++", claim=owned | {"helm.sh/resource-policy": "keep"})
+    assert upgrade("+++", claim={"made": "by hand"})

@@ -332,7 +332,7 @@ def test_three_copies_survive_faults(package, tmp_path):
             with deployment.under_load(fault.__name__):
                 fault(deployment)
             deployment.check()
-        for flags in ([], ["--bump-revision=1000000000", "--mark-compacted"]):
+        for flags in (["--keep-revision"], []):
             print(time.strftime("%X"), "restore", *flags)
             restore(deployment, *flags)
             deployment.check()

@@ -35,6 +35,6 @@ def test_the_client_needs_only_these_targets(targets):
 
     assert needs("MartletClient") == {
         "Client", "Base", "Crypto", "Discovery", "Events", "Files", "HTTP2", "Proto", "RPC", "Sockets", "TLS", "X509",
-        "CProto", "COpenSSLExit",
+        "URLs", "CProto", "COpenSSLExit", "CResolver",
         # The system libraries that the client's guide names.
         "CLibcrypto", "CNghttp2", "CProtobufC", "CZlib"}

@@ -1,7 +1,6 @@
-"""The feature level rises when all members offer it. From then on, released versions, which skip
-log operations that they do not know, get neither entries nor data directories."""
+"""A member serves only at the current feature level, and refuses a cluster that is held below it."""
 
-import pathlib
+import contextlib
 import re
 import urllib.request
 
@@ -9,10 +8,13 @@ import grpc
 import pytest
 from cluster_load import eventually
 from harness import START_SECONDS, Cluster, Member, etcdctl, paused
-from support.releases import HOLD, needs_release, use_released_version
+from support.releases import run_release
+from support.status import Operator
 from support.unlinted import APP, Liar, block, entry, message, number
 
 pytestmark = pytest.mark.slow
+
+WAYS = "Complete the upgrade to 0.7.0 first, or stop all members and upgrade them together"
 
 
 def level(member):
@@ -20,38 +22,29 @@ def level(member):
         return int(re.search(r"\nmartlet_feature_level (\d+)", response.read().decode())[1])
 
 
-def directory_format(member):
-    return pathlib.Path(member.directory, "data/member/IDENTITY").read_text().splitlines()[1]
+def serves(member):
+    return etcdctl(member, "--dial-timeout=1s", "--command-timeout=1s", "get", "a", "--consistency=s", check=False).returncode == 0
 
 
-def test_one_member_holds_the_level_back():
-    cluster = Cluster("martlet")
-    *others, holder = cluster.members
-    holder.flags.append(HOLD)
-    with cluster:
-        for member in others:
-            eventually("a log line", lambda m=member: "holds the feature level" in m.whole_log())
-        etcdctl(holder, "put", "a", "1")
-        assert {(level(m), directory_format(m)) for m in cluster.members} == {(1, "format 1")}
-        holder.stop()
-        holder.flags.remove(HOLD)
-        holder.start()
-        eventually("level 8", lambda: {level(m) for m in cluster.members} == {8})
-        eventually("the format", lambda: {directory_format(m) for m in cluster.members} == {"format 8"})
-        # The level does not fall.
-        holder.stop()
-        holder.flags.append(HOLD)
-        holder.start()
-        eventually("the warning", lambda: "--max-feature-level has no effect" in holder.whole_log())
-        etcdctl(holder, "put", "a", "2")
-        assert level(holder) == 8
-        with Liar(cluster, holder, level="1") as released:
-            assert released.send() == grpc.StatusCode.FAILED_PRECONDITION
+def test_the_flag_cannot_hold_the_level_below_8():
+    with Member("martlet", ["--max-feature-level=8"]) as member:
+        assert level(member) == 8
+        member.stop()
+        member.flags[-1] = "--max-feature-level=7"
+        assert member.start(wait=False).process.wait(START_SECONDS) != 0
+        assert "--max-feature-level must be at least 8" in member.log()
+
+
+def test_a_caller_without_level_8_is_refused():
+    with Cluster("martlet") as cluster:
+        with Liar(cluster, cluster.members[0], level="7") as old:
+            assert old.send() == grpc.StatusCode.FAILED_PRECONDITION
+        eventually("the reason", lambda: WAYS in cluster.members[0].whole_log())
 
 
 def test_a_member_stops_at_an_unknown_operation():
     """The entry comes from a stand-in for a leader of a later release."""
-    with Cluster("martlet", flags=[HOLD]) as cluster:
+    with Cluster("martlet") as cluster:
         member, *others = cluster.members
         with Liar(cluster, member) as leader:
             # Both stop before either is killed, or the remaining two could elect a leader.
@@ -77,42 +70,45 @@ def test_a_member_stops_at_an_unknown_operation():
         assert "unknown operation (2999)" in member.whole_log()
 
 
-@needs_release
-def test_a_released_version_cannot_open_a_directory_of_a_higher_level():
-    with Member("martlet", [HOLD]) as held, Member("martlet") as raised:
-        eventually("the format", lambda: directory_format(raised) == "format 8")
-        for member in (held, raised):
-            etcdctl(member, "put", "a", "1")
-            member.kill()
-            use_released_version(member)
-        assert etcdctl(held.start(), "get", "a").stdout == "a\n1\n"
-        assert raised.start(wait=False).process.wait(START_SECONDS) == 1
-        assert "written by a newer release (format 8" in raised.log()
-        del raised.command
-        assert etcdctl(raised.start(), "get", "a").stdout == "a\n1\n"
+@pytest.mark.release
+def test_a_running_cluster_that_is_held_back_is_refused():
+    hold = "--max-feature-level=7"
+    cluster = Cluster("martlet")
+    for member in cluster.members:
+        member.flags.append(hold)
+        run_release(member)
+    with cluster:
+        upgraded, *others = cluster.members
+        etcdctl(upgraded, "put", "a", "1")
+        upgraded.stop()
+        upgraded.flags.remove(hold)
+        del upgraded.command
+        upgraded.start(wait=False)
+        for member in cluster.members:
+            eventually("the reason", lambda m=member: WAYS in m.whole_log())
+        eventually("the others continue", lambda: etcdctl(others[0], "put", "a", "2"))
+        assert not serves(upgraded) and level(others[0]) < 8
+        assert "Remove --max-feature-level" in Operator(others).wait_for_code("upgrade-blocked")["steps"][0]["text"]
+
+        for member in others:
+            member.stop()
+            member.flags.remove(hold)
+            member.start(wait=False)
+        eventually("the member serves", lambda: etcdctl(upgraded, "get", "a").stdout == "a\n2\n")
+        assert level(upgraded) == 8
 
 
-@needs_release
-@pytest.mark.parametrize("is_held", [True, False], ids=["level 1", "level 8"])
-def test_a_released_version_joins(is_held):
-    with Cluster("martlet", size=1, flags=[HOLD] if is_held else []) as cluster:
-        first, = cluster.members
-        etcdctl(first, "put", "a", "1")
-        eventually("the level", lambda: level(first) == (1 if is_held else 8))
-        joiner = cluster.joiner()
-        eventually("the member is added", lambda: etcdctl(
-            first, "member", "add", joiner.name, "--learner", f"--peer-urls={joiner.peer_url}"))
-        use_released_version(joiner)
-        joiner.start(wait=False)
-        if not is_held:
-            reason = "feature level 8, which requires Martlet 0.5.0 or later"
-            for member in (joiner, first):
-                eventually("the reason is logged", lambda m=member: reason in m.whole_log())
-            assert "applied snapshot" not in joiner.whole_log()
-            # After an upgrade it joins with the same directory.
-            joiner.kill()
-            del joiner.command
-            joiner.start(wait=False)
-        eventually("the joiner has the data", lambda: etcdctl(
-            joiner, "get", "a", "--consistency=s").stdout == "a\n1\n")
-        assert level(first) == (1 if is_held else 8)
+@pytest.mark.release
+def test_a_leader_that_waits_for_an_absent_founder_is_refused():
+    with contextlib.closing(Cluster("martlet")) as cluster:
+        leader, follower, absent = cluster.members
+        run_release(leader)
+        follower.flags.append("--election-timeout=50000")
+        follower.start(wait=False)
+        leader.start()
+        etcdctl(leader, "put", "a", "1")
+        eventually("the reason", lambda: WAYS in follower.whole_log(), seconds=60)
+        assert not serves(follower)
+        assert Operator(leader).status()["problems"][0]["code"] == "upgrade-blocked"
+        absent.start()
+        eventually("the member serves", lambda: etcdctl(follower, "get", "a").stdout == "a\n1\n")

@@ -1,6 +1,5 @@
 """martletctl takes a member's name in the place of its ID, and replaces a dead member."""
 
-import os
 import shlex
 import shutil
 import subprocess
@@ -151,13 +150,3 @@ def test_replacement_and_recovery_in_a_managed_cluster():
         assert cluster.roles(at=successor) == [("r", "voter")]
         assert cluster.eventually("get", "k", at=successor) == "k\n1\n"
         cluster.member("a", cluster.eventually("member", "invite", at=successor).strip()).start()
-
-
-@pytest.mark.release("0.2.0")
-def test_names_at_a_released_version():
-    member = Member("martlet", name="old")
-    words = [f"{os.environ['MARTLET_RELEASED_BIN_DIR']}/martlet", *member.command()[1:]]
-    member.command = lambda: words
-    with member:
-        updated = succeed(member, "member", "update", "old", f"--peer-urls={member.peer_url}")
-        assert ids(member)["old"] in updated.stdout

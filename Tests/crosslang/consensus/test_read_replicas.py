@@ -144,9 +144,7 @@ def test_authentication_quota_repair_and_restart():
 
 
 @pytest.mark.etcd
-def test_it_needs_feature_level_4():
+def test_etcd_has_none():
     words = ["member", "add", "r", "--read-replica", "--peer-urls=http://127.0.0.1:1"]
-    with Member("martlet", ["--max-feature-level=3"], name="held") as member:
-        assert "feature level 4" in fail(member, "--max-feature-level: held", *words).stderr
     with Member("etcd") as member:
         fail(member, "this server has no read replicas", *words)

@@ -1,7 +1,6 @@
 """The console's pages Backup, Settings, Certificates and Limits."""
 
 import json
-import os
 
 import pytest
 from backups import wait_for_backup
@@ -14,7 +13,6 @@ from support.pages import MARKUP, check, opened, refresh_until, rows, shown_time
 pytestmark = [pytest.mark.tools, pytest.mark.exhaustive]
 
 browser = pages.browser
-PREVIOUS = os.environ.get("MARTLET_0_3_0_BIN_DIR")
 NOT_ROOT = "are not available: the console's user does not have the root role."
 
 
@@ -192,22 +190,7 @@ def test_a_cluster_with_etcds_flags(browser, martlet):
 @pytest.mark.exhaustive
 def test_etcd(browser, etcd):
     with opened(browser, f"--endpoints={etcd.endpoint}") as page:
-        for title, release in [("Settings", "0.4.0"), ("Certificates", "0.4.0"), ("Limits", "0.3.0"), ("Backup", "0.3.0")]:
+        for title in ("Settings", "Certificates", "Limits", "Backup"):
             visit(page, title)
-            page.see(f"Martlet {release} or later, and this endpoint is etcd", ".unavailable")
+            page.see("a member that runs Martlet, and this endpoint is etcd", ".unavailable")
         check(page, "backup-etcd")
-
-
-@pytest.mark.release("0.3.0")
-def test_the_previous_release(browser, tmp_path):
-    member = Member("martlet", [f"--backup-url=file://{tmp_path}"])
-    member.command = lambda: [f"{PREVIOUS}/martlet", *Member.command(member)[1:]]
-    with member, opened(browser, f"--endpoints={member.endpoint}") as page:
-        for title in ("Settings", "Certificates"):
-            visit(page, title)
-            page.see("Martlet 0.4.0 or later", ".unavailable")
-        visit(page, "Limits")
-        page.see("No limits are set.")
-        visit(page, "Backup")
-        refresh_until(page, "release does not verify the backup", "written up to")
-        check(page, "backup-0.3.0")

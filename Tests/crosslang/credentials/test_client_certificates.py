@@ -82,11 +82,13 @@ def test_a_rejected_request_leaves_no_files(cluster, tmp_path):
         assert ("user add" in done.stderr) == (arguments == ["nobody"])
 
 
-def test_an_expired_certificate_is_named_as_the_cause(cluster, tmp_path):
-    files = issue(cluster, "alice", tmp_path, "--ttl=1s")
-    flags = [f"--{name}={files[name]}" for name in ("cacert", "cert", "key")]
-    wait_until(lambda: f"our certificate expired at {files['expires']}" in cluster.ctl(
-        *flags, "--command-timeout=1s", "member", "list", at=cluster.members[0], check=False).stderr, "the error")
+def test_an_expired_certificate_is_named_as_the_cause(tmp_path):
+    """A cluster that has locked a client out is Degraded for ten minutes, so it is not shared."""
+    with ManagedCluster(1) as cluster:
+        files = issue(cluster, "root", tmp_path, "--ttl=1s")
+        flags = [f"--{name}={files[name]}" for name in ("cacert", "cert", "key")]
+        wait_until(lambda: f"our certificate expired at {files['expires']}" in cluster.ctl(
+            *flags, "--command-timeout=1s", "member", "list", at=cluster.members[0], check=False).stderr, "the error")
 
 
 def call(cluster: ManagedCluster, path: str, request: bytes = b"", pair=(), **options) -> tuple[grpc.StatusCode, str]:

@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import os
 import subprocess
 
 import managed
@@ -16,7 +15,6 @@ from support.status import Operator
 
 pytestmark = pytest.mark.slow
 
-PREVIOUS = os.environ.get("MARTLET_0_3_0_BIN_DIR")
 
 
 @pytest.fixture(scope="module")
@@ -128,43 +126,3 @@ def test_a_member_replaces_its_revoked_administrators_file(tmp_path):
             assert refused.returncode != 0 and not refused.stdout
         subprocess.run(offline, check=True)
         assert cluster.ctl(f"--config={unused}", "get", "k").stdout == "k\nv\n"
-
-
-@pytest.mark.release("0.3.0")
-def test_credentials_of_0_3_0_work_until_they_are_revoked_or_retired(tmp_path):
-    def previous(member: managed.ManagedMember) -> list[str]:
-        return [f"{PREVIOUS}/martlet", *member.command()[1:]]
-
-    with ManagedCluster(0) as cluster:
-        a = cluster.member("a")
-        a.start(command=previous(a))
-        b, r = cluster.member("b", cluster.invite()), cluster.member("r", cluster.invite("--read-replica"))
-        for member in (b, r):
-            member.start(command=previous(member))
-        for user in ("kept", "by-file", "by-user"):
-            add_user(cluster, user)
-        kept, by_file, by_user = (issue(cluster, user, tmp_path / user) for user in ("kept", "by-file", "by-user"))
-        tokens = [cluster.invite(), cluster.invite()]
-        for member in (a, b):
-            member.stop()
-            member.start()
-        refused = eventually("the refusal", lambda: cluster.ctl("certificate", "list", at=a, check=False).stderr)
-        assert "feature level 7" in refused and refused.strip().endswith(": r")
-        assert (r.data / "tls/peer-ca-key.pem").exists()
-        r.stop()
-        r.start()
-
-        cluster.eventually("certificate", "revoke", f"--file={by_file.certificate}", "--yes")
-        cluster.ctl("certificate", "revoke", "--user", "by-user", "--yes")
-        for files in (by_file, by_user):
-            wait_until_rejected(files, a, b, r)
-        assert all(kept.is_accepted(member) for member in (a, b, r))
-        eventually("the discovery", lambda: listed(cluster, "certificate", "--user", "kept"))
-        eventually("the deletion of the keys", lambda: not list(r.data.glob("tls/*-ca-key.pem")))
-        cluster.member("c", tokens[0]).start()
-
-        assert "kept" in cluster.ctl("authority", "rotate").stdout
-        assert kept.is_accepted(a)
-        cluster.ctl("authority", "retire", "--yes")
-        wait_until_rejected(kept, *cluster.members)
-        assert "another cluster" in cluster.member("d", tokens[1]).fails()

@@ -55,7 +55,6 @@ FREE = series("martlet_disk_free_bytes", use="log")
 EXPIRY = series("martlet_certificate_expiry_timestamp_seconds", use="cert-file", subject="a")
 CLIENT_EXPIRY = "martlet_client_certificate_expiry_timestamp_seconds"
 REPAIRS = series("martlet_repairs_total", cause="store")
-HISTORY = series("martlet_store_history_bytes")
 QUOTA_USED = series("martlet_store_quota_used_bytes")
 MEMORY_USED = series("martlet_store_memory_used_bytes")
 QUOTA = series("etcd_server_quota_backend_bytes")
@@ -65,7 +64,6 @@ KEYS = {"limit": "prefix:a", "resource": "keys"}
 RATE = {"limit": "user:b", "resource": "rate"}
 USED = series("martlet_limit_used", **KEYS)
 REJECTIONS = series("martlet_limit_rejections_total", **RATE)
-LEASES = series("martlet_memory_held_bytes", holder="leases")
 
 # A healthy cluster, the standby of an idle one, and another program in trouble. One sample per minute, from time 0.
 HEALTHY = {
@@ -82,17 +80,14 @@ HEALTHY = {
     series("etcd_network_peer_round_trip_time_seconds_bucket", To="b", le="+Inf"): rising(20),
     series("martlet_lagging"): steady(0), series("martlet_scheduling_delay_seconds"): steady(0.015),
     series("process_open_fds"): steady(790), series("process_max_fds"): steady(1000),
-    series("martlet_store_live_bytes"): steady(500), HISTORY: steady(290), QUOTA: steady(1000),
-    # Releases up to 0.6.0 lack these.
-    QUOTA_USED: "_", MEMORY_USED: "_",
+    QUOTA_USED: steady(790), QUOTA: steady(1000),
     FREE: steady(11 * GIB), series("martlet_disk_size_bytes", use="log"): steady(100 * GIB),
     ALARM: steady(0), standby("etcd_debugging_server_alarms", server_id="a", alarm_type="NOSPACE"): steady(1),
     REPAIRS: steady(2), series("martlet_repair_in_progress"): steady(0), EXPIRY: steady(31 * DAY),
     series(CLIENT_EXPIRY, user="brief", state="valid"): steady(DAY), series(CLIENT_EXPIRY, user="old", state="unused"): steady(DAY),
     series(CLIENT_EXPIRY, user="app", state="expiring"): "_", series(CLIENT_EXPIRY, user="app", state="locked-out"): "_",
     series("martlet_settings_unusable"): steady(0),
-    series("martlet_memory_limit_bytes"): steady(100), series("martlet_memory_held_bytes", holder="caches"): steady(50),
-    series("martlet_memory_held_bytes", holder="key_index"): steady(30), LEASES: steady(9),
+    series("martlet_memory_limit_bytes"): steady(100), MEMORY_USED: steady(39),
     series("martlet_memory_closed_connections_total"): steady(5), series("martlet_recent_crashes"): steady(2),
     series("martlet_tasks_failing"): lately(0, 1, 3), series("martlet_peer_handshakes_failing"): lately(0, 1, 3),
     series("martlet_backup_uploading"): steady(1), series("martlet_backup_uploading", "b"): steady(0),
@@ -130,17 +125,12 @@ SCENARIOS: list[tuple[dict[str, str], str]] = [
     ({series("martlet_lagging"): lately(0, 1, 1)}, ""),
     ({series("martlet_lagging"): lately(0, 1, 4)}, "MemberBehind"),
     ({series("process_open_fds"): steady(810)}, "FileDescriptorsLow"),
-    ({LEASES: steady(11)}, "MemoryLow"),
-    ({MEMORY_USED: steady(39), LEASES: steady(11)}, ""),
     ({MEMORY_USED: steady(40)}, "MemoryLow"),
     ({series("martlet_memory_limit_bytes"): steady(0)}, ""),
     ({series("martlet_memory_closed_connections_total"): lately(5, 6, 5)}, "ConnectionsClosed"),
     ({series("martlet_recent_crashes"): lately(2, 3, 1)}, "RepeatedRestarts"),
     ({series("martlet_tasks_failing"): steady(1)}, "TaskFailing"),
     ({series("martlet_peer_handshakes_failing"): steady(1)}, "PeerHandshakeFailing"),
-    ({HISTORY: steady(310)}, "QuotaNearlyFull"),
-    ({HISTORY: steady(460)}, "QuotaNearlyFull QuotaFull"),
-    ({QUOTA_USED: steady(500), HISTORY: steady(460)}, ""),
     ({QUOTA_USED: steady(810)}, "QuotaNearlyFull"),
     ({QUOTA_USED: steady(960)}, "QuotaNearlyFull QuotaFull"),
     ({QUOTA: steady(0)}, ""),

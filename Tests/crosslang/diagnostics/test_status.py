@@ -21,11 +21,12 @@ from cluster_network import NetworkCluster, why_impossible
 from harness import Cluster, Member, free_port
 from managed import ManagedCluster
 from member_tools import settings, succeed
+from runner import releases
 from semantics import wait_until
 from sidecars import gateway, proxy
 from support.ctl import ctl
 from support.hung_disk import HungDisk, build_library
-from support.releases import needs_release, use_released_version
+from support.releases import run_release
 from support.status import EXIT_CODES, Operator, Step, remedy
 from support.unlinted import Files, TLSMember, mutual
 
@@ -304,13 +305,13 @@ def test_etcd(release):
         assert "--force-new-cluster" in report["problems"][0]["steps"][-1]["text"]
 
 
-@needs_release
+@pytest.mark.release
 def test_a_cluster_with_a_released_member():
     with contextlib.closing(Cluster("martlet", flags=FAST)) as cluster:
         new, old, _ = cluster.members
-        use_released_version(old)
+        run_release(old)
         cluster.start()
         for asked in (new, old):
             report = status(asked.endpoint, "Healthy: 3 of 3 members",
                             until=lambda report: "Martlet" in report["members"][1].get("version", ""))
-            assert report["members"][1]["version"].startswith("Martlet 0.2.0")
+            assert report["members"][1]["version"].startswith(f"Martlet {releases.VERSION}")

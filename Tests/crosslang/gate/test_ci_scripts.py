@@ -28,7 +28,7 @@ def checkout(tmp_path) -> pathlib.Path:
 
 
 def test_without_history_the_build_of_a_release_fails(checkout):
-    done = run(checkout / "Tests/build-released", env={**os.environ, "XDG_CACHE_HOME": str(checkout)})
+    done = run(checkout / "Tests/build-released", "HEAD", env={**os.environ, "XDG_CACHE_HOME": str(checkout)})
     assert (done.returncode, done.stdout) == (1, "")
     assert "no git history" in done.stderr
 

@@ -38,7 +38,7 @@ def test_a_part_runs_every_python_test(parts):
 
 
 def test_the_marker_of_a_case_overrides_that_of_its_function(parts):
-    name = "crosslang/store/test_store_format.py::test_released_data_converts"
+    name = "crosslang/access/test_encryption.py::test_released_data"
     assert (parts[f"{name}[15ff496-killed]"], parts[f"{name}[15ff496-clean]"]) == ("system", "exhaustive")
 
 

@@ -1,7 +1,6 @@
 """v2 keys expire at their stated time, and their history needs no management."""
 
 import json
-import os
 import pathlib
 import subprocess
 import threading
@@ -20,7 +19,6 @@ pytestmark = pytest.mark.slow
 
 QUOTA = ["--quota-backend-bytes=4194304", "--store-compression=false"]
 VALUE = "v" * 10_000
-RELEASED = os.environ.get("MARTLET_RELEASED_BIN_DIR", "")
 
 
 def test_expiry_after_a_restart():
@@ -117,7 +115,7 @@ def test_writes_continue_and_v3_history_stays(tmp_path):
         assert not etcdctl(member, "alarm", "list").stdout
         etcdctl(member, "snapshot", "save", str(tmp_path / "s.db"))
     program = pathlib.Path(martlet_binary()).with_name("martletutl")
-    subprocess.run([program, "snapshot", "restore", tmp_path / "s.db",
+    subprocess.run([program, "snapshot", "restore", tmp_path / "s.db", "--keep-revision",
                     f"--data-dir={tmp_path}/data"], check=True, capture_output=True)
     with Member("martlet", QUOTA, data_dir=str(tmp_path)) as restored:
         check_history(restored)
@@ -133,7 +131,6 @@ def test_members_compact_alike():
     with Cluster("martlet", flags=flags) as cluster:
         leader = cluster.leader()
         write_v3_history(leader)
-        # Range compactions need the feature level, which rises shortly after the start.
         eventually("v2 history is compacted", lambda: not flood([leader], 20) and "compacted" in
                    etcdctl(leader, "get", "_etcd/v2//leader", "--rev=6", check=False).stderr)
         absent = next(member for member in cluster.members if member is not leader)
@@ -144,18 +141,6 @@ def test_members_compact_alike():
             check_history(member)
         eventually("equal hashes", lambda: len({hash_of(m) for m in cluster.members}) == 1)
         assert not etcdctl(leader, "alarm", "list").stdout
-
-
-@pytest.mark.release("0.2.0")
-def test_nothing_is_compacted_beside_a_released_member():
-    cluster = Cluster("martlet", flags=[*QUOTA, STEADY])
-    old, new = cluster.members[:2]
-    command = [f"{RELEASED}/martlet", *(word for word in old.command()[1:] if word != QUOTA[1])]
-    old.command = lambda: command
-    with cluster:
-        assert not flood([new], 150)
-        assert etcdctl(new, "get", "_etcd/v2//leader", "--rev=2").stdout
-        eventually("equal hashes", lambda: len({hash_of(m) for m in cluster.members}) == 1)
 
 
 def test_a_full_store_accepts_deletes():

@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 import yaml
-from runner.releases import LAST, RELEASES
+from runner.releases import COMMIT
 from runner.steps import ROOT
 from support.git import git
 
@@ -48,7 +48,7 @@ def edited_copy(folder: pathlib.Path, name: str, pattern: str, replacement: str)
 @pytest.fixture(scope="module")
 def released(tmp_path_factory) -> pathlib.Path:
     folder = tmp_path_factory.mktemp("released")
-    git(ROOT, "archive", f"--output={folder}/proto.tar", f"{RELEASES[LAST].commit}:proto")
+    git(ROOT, "archive", f"--output={folder}/proto.tar", f"{COMMIT}:proto")
     return image(folder / "proto.tar", folder)
 
 

@@ -2,9 +2,7 @@
 
 import pytest
 from guide_blocks import PAGES, blocks, section_blocks
-from runner.releases import RELEASES
 from runner.steps import ROOT
-from support.git import git
 from support.unlinted import run_page
 
 pytestmark = [pytest.mark.root, pytest.mark.tools]
@@ -33,11 +31,3 @@ def test_all_languages():
 def test_no_block_is_in_a_part_that_does_not_run_it():
     parts = {(page, block.options["part"]) for page in PAGES for block in blocks(page) if "part" in block.options}
     assert parts == {(GUIDE, "languages")}
-
-
-def test_the_guide_of_the_last_release_with_flat_files_still_works(tmp_path):
-    page = tmp_path / GUIDE.name
-    page.write_text(git(ROOT, "show", f"{RELEASES['0.4.0'].commit}:{GUIDE.relative_to(ROOT)}"))
-    done = run_page(page)
-    assert done.returncode == 0, f"{done.stdout}{done.stderr}"
-    assert "with the lock: True" in done.stdout

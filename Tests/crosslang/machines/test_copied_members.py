@@ -12,6 +12,7 @@ from cluster_load import eventually
 from harness import START_SECONDS, Cluster, Member, etcdctl, free_port
 from managed import ManagedCluster, ManagedMember, program
 from support.adoption import OldCluster
+from support.releases import run_release
 from support.starts import change_place
 from support.status import Operator, Step, remedy
 
@@ -347,7 +348,6 @@ def test_a_sole_voter_starts_after_a_remount_although_it_cannot_save_its_place()
 
 def test_members_are_adopted_while_their_volumes_change_machines():
     with OldCluster() as cluster:
-        cluster.wait_for_level()
         for member in cluster.old:
             member.adopt(*([cluster.invite()] if member is not cluster.old[0] else []))
             member.stop()
@@ -356,47 +356,12 @@ def test_members_are_adopted_while_their_volumes_change_machines():
         cluster.ctl("put", "k", "v")
 
 
-def earlier_cluster() -> Cluster:
-    """Each member runs release 0.4.0 until `del member.command`."""
+@pytest.mark.release
+def test_a_member_migrates_as_in_etcds_guide_and_returns_to_the_last_release(clone):
     cluster = Cluster("martlet")
     for member in cluster.members:
-        command = [os.path.join(os.environ["MARTLET_0_4_0_BIN_DIR"], "martlet"), *member.command()[1:]]
-        member.command = command.copy
-    return cluster
-
-
-@pytest.mark.release("0.4.0")
-@pytest.mark.parametrize("batches", [[[0], [1], [2]], [[0], [1, 2]]], ids=["rolling", "two at once"])
-def test_an_upgrade_may_change_the_addresses(batches):
-    with earlier_cluster() as cluster:
-        for batch in batches:
-            members = [cluster.members[index] for index in batch]
-            stop(*members)
-            for member in members:
-                del member.command
-                member.peer_port = free_port()
-            introduce(cluster.members)
-            start(*members)
-        ctl(cluster.members[2], "put k v")
-
-
-@pytest.mark.release("0.4.0")
-def test_directories_of_an_earlier_release_upgrade_and_their_copies_wait(clone):
-    with earlier_cluster() as cluster:
-        for member in cluster.members:
-            member.stop()
-            del member.command
-            twin = clone(member)
-            ctl(member.start(), "put k v")
-        identities = [pathlib.Path(member.directory, "data/member/IDENTITY") for member in cluster.members]
-        eventually("the next level", lambda: all("format 7" not in path.read_text() for path in identities))
-        cluster.members[-1].stop()
-        expect(twin, WAITS)
-
-
-@pytest.mark.release("0.4.0")
-def test_a_member_migrates_as_in_etcds_guide_and_returns_to_an_earlier_release(clone):
-    with earlier_cluster() as cluster:
+        run_release(member)
+    with cluster:
         a, b, c = cluster.members
         for member in (b, c):
             member.stop()
@@ -407,7 +372,6 @@ def test_a_member_migrates_as_in_etcds_guide_and_returns_to_an_earlier_release(c
         ctl(b, f"member update {c.name} --peer-urls={moved.peer_url}")
         ctl(moved.start(), "put k v")
         moved.stop()
-        moved.command = [a.command()[0], *moved.command()[1:]].copy
-        moved.start()
+        run_release(moved).start()
         a.stop()
         eventually("a read", lambda: etcdctl(moved, "get", "k", check=False).stdout == "k\nv\n")

@@ -20,7 +20,6 @@ from support.fixtures import api  # noqa: F401
 from support.lagging import is_not_executed
 from support.leadership import lead
 from support.memory_limit import confine, nested_group
-from support.releases import run_release
 from support.status import Operator, Step
 
 pytestmark = [pytest.mark.root, pytest.mark.may_skip("cgroup")]
@@ -46,9 +45,7 @@ def execute(call, request):
 class Writer:
     """Puts ever new keys in transactions, which it encodes itself to keep up with the member."""
 
-    def __init__(self, channel: grpc.Channel, name: int, key_bytes: int, follower: grpc.Channel | None = None):
-        """Each write waits until `follower` has applied it."""
-        self.read = follower and follower.unary_unary("/etcdserverpb.KV/Range")
+    def __init__(self, channel: grpc.Channel, name: int, key_bytes: int):
         self.call = channel.unary_unary("/etcdserverpb.KV/Txn")
         self.name, self.key_bytes = name, key_bytes
         self.key_count = min(1000, 200_000 // key_bytes)
@@ -67,28 +64,24 @@ class Writer:
         if deletes:
             request += field(2, field(3, field(1, self.prefix(0)) + field(2, self.prefix(self.batch))))
         execute(self.call, request)
-        if self.read:
-            execute(self.read, field(1, b"any"))
 
 
-def churn(api: API, members: list[Member], key_bytes: int, key_count: int,  # noqa: F811
-          follower: grpc.Channel | None = None) -> None:
+def churn(api: API, members: list[Member], key_bytes: int, key_count: int) -> None:  # noqa: F811
     """Creates and deletes keys. No write may fail."""
     def run(name: int) -> None:
         with api.patient(members[name % len(members)]) as channel:
-            writer = Writer(channel, name, key_bytes, follower)
+            writer = Writer(channel, name, key_bytes)
             for _ in range(key_count // WRITER_COUNT // writer.key_count):
                 writer.write(deletes=True)
     with concurrent.futures.ThreadPoolExecutor(WRITER_COUNT) as pool:
         list(pool.map(run, range(WRITER_COUNT)))
 
 
-def fill(api: API, members: list[Member], key_bytes: int, deletes: bool = False,  # noqa: F811
-         follower: grpc.Channel | None = None) -> list[str]:
+def fill(api: API, members: list[Member], key_bytes: int, deletes: bool = False) -> list[str]:  # noqa: F811
     """Writes until each writer is rejected, and returns the errors."""
     def run(name: int) -> str:
         with api.patient(members[name % len(members)]) as channel, pytest.raises(grpc.RpcError) as rejection:
-            writer = Writer(channel, name, key_bytes, follower)
+            writer = Writer(channel, name, key_bytes)
             for _ in range(1024 * MIB // key_bytes // writer.key_count):
                 writer.write(deletes)
         assert FULL in rejection.value.details()
@@ -175,28 +168,23 @@ def test_short_lived_keys(api, mebibytes, key_bytes, key_count):  # noqa: F811
 
 
 @pytest.mark.exhaustive
-@pytest.mark.parametrize("has_released_peers", [False, pytest.param(True, marks=pytest.mark.release("0.6.0"))])
-def test_the_member_with_the_least_memory_decides(api, has_released_peers):  # noqa: F811
+def test_the_member_with_the_least_memory_decides(api):  # noqa: F811
     """It is a follower, and no client writes there."""
     cluster = Cluster("martlet", flags=SPACE)
     *others, small = cluster.members
-    for member in others if has_released_peers else []:
-        run_release(member)
-    with limited(cluster, [None, None, 128]), api.patient(small) as channel:
+    with limited(cluster, [None, None, 128]):
         lead(api, cluster, others[0])
-        # A leader of 0.6.0 does not know the follower's limit, so the follower must keep up to act in time.
-        follower = channel if has_released_peers else None
         # The leader asks for the limits every second.
         time.sleep(3)
-        churn(api, others, 2000, 70_000, follower)
+        churn(api, others, 2000, 70_000)
         assert "NOSPACE" not in small.whole_log()
-        fill(api, others, 2000, follower=follower)
+        fill(api, others, 2000)
         problem = Operator(small).wait_for_problem("NOSPACE", "Nearly all of it is live data", "more memory")
         assert problem["cause"] == f"keys and leases fill the memory of {small.name}"
         assert all("fill the member's memory" in error for error in fill(api, [small], 2000))
         delete_all(api, others[0])
         Operator(small).wait_until_healthy()
-        churn(api, others, 2000, 4000, follower)
+        churn(api, others, 2000, 4000)
 
 
 @pytest.mark.exhaustive
@@ -327,16 +315,14 @@ def test_roles_have_a_share_of_the_memory(api):  # noqa: F811
 
 
 @pytest.mark.long
-@pytest.mark.release("0.6.0")
-def test_a_directory_that_the_last_release_has_outgrown(api):  # noqa: F811
-    """0.6.0 is killed after this many ascending keys with 128 MiB. It has no limit here, because its debug build would thrash instead."""
-    with nested_group() as group, contextlib.closing(run_release(Member("martlet", SPACE))) as member:
+def test_a_directory_that_has_outgrown_a_new_limit(api):  # noqa: F811
+    """The member writes without a limit, until the index of its history alone would fill 128 MiB."""
+    with nested_group() as group, contextlib.closing(Member("martlet", SPACE)) as member:
         with api.patient(member.start()) as channel:
             writer = Writer(channel, 0, 48)
             for _ in range(951_000 // writer.key_count):
                 writer.write(deletes=True)
         member.kill()
-        del member.command
         confine(member, group).start(wait=False)
         eventually("a compaction", lambda: member.process.poll() is not None
                    or "finished scheduled compaction" in member.whole_log(), 120)

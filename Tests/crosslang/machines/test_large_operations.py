@@ -144,25 +144,6 @@ def test_a_start_on_a_disk_that_became_full_between_two_pieces(api, small_disk, 
 
 
 @pytest.mark.exhaustive
-@pytest.mark.release("0.6.0")
-def test_a_directory_at_which_the_last_release_dies_starts(api):
-    with nested_group() as group, contextlib.closing(Member("martlet", [bulk.FLAG])) as member:
-        member.command = lambda: [f"{os.environ['MARTLET_0_6_0_BIN_DIR']}/martlet", *Member.command(member)[1:]]
-        confine(member, group).start()
-        with connect(member) as channel:
-            bulk.fill(channel, COUNT, KEY_BYTES, 10)
-            with contextlib.suppress(grpc.RpcError):
-                api.grpc.KVStub(channel).DeleteRange(api.pb.DeleteRangeRequest(**ALL), timeout=120)
-        assert member.process.wait(120) == -9
-        assert member.start(wait=False).process.wait(120) == -9
-        del member.command
-        confine(member, group).start()
-        assert count_keys(api, member) == 0
-        member.stop()
-        assert count_keys(api, member.start()) == 0
-
-
-@pytest.mark.exhaustive
 def test_a_snapshot_replaces_an_index_that_fills_half_of_the_memory(api):
     with limited_cluster(3, "--snapshot-count=10", "--experimental-snapshot-catchup-entries=5") as cluster:
         leader = cluster.leader()

@@ -1,15 +1,16 @@
-"""A new store begins in the newest format that its cluster allows."""
+"""A new store begins in the current format, whatever the level of its cluster is."""
 
-import os
+import contextlib
 import pathlib
 
 import backups
 import damage
 import pytest
 import stores
-from cluster_load import API, eventually
+from cluster_load import API
 from harness import STEADY, Cluster, Member, etcdctl
 from support import fixtures
+from support.releases import run_release
 
 pytestmark = pytest.mark.slow
 
@@ -51,18 +52,28 @@ def snapshot(api: API, tmp_path_factory: pytest.TempPathFactory) -> pathlib.Path
         return stores.save(member, tmp_path_factory.mktemp("saved") / "snapshot")
 
 
+def test_two_of_three_founders_have_checksums(tmp_path: pathlib.Path) -> None:
+    first, second, _ = Cluster("martlet", 3, [STEADY]).members
+    with contextlib.closing(first), contextlib.closing(second):
+        first.start(wait=False)
+        second.start()
+        etcdctl(second, "put", "k", "a value with a checksum")
+        assert formats(first) == formats(second) == (4, 8) and not damage.logged(second, CONVERSION)
+        assert second.stop() == 0
+        (tmp_path / "store").write_bytes(damage.store(second).read_bytes().replace(b"with a checksum", b"with a mistake!"))
+        assert "wrong checksum" in stores.martletutl("hashkv", tmp_path / "store", check=False).stderr
+
+
 @pytest.mark.parametrize("size", [1, pytest.param(3, marks=pytest.mark.exhaustive)])
 def test_a_restart_after_a_fast_load_uses_the_index(api: API, size: int, tmp_path: pathlib.Path) -> None:
     with Cluster("martlet", size, [STEADY]) as cluster:
         member = cluster.members[0]
-        if size > 1:
-            eventually("the conversion of the empty store", lambda: formats(member) == (4, 8))
         load(api, member, LARGE)
         flush(member, tmp_path / "snapshot")
         member.kill()
         member.start()
         assert formats(member) == (4, 8) and backups.revision(member) > LARGE
-        assert len(damage.logged(member, CONVERSION)) == (0 if size == 1 else 1)
+        assert not damage.logged(member, CONVERSION)
         assert has_used_index(member) and not damage.logged(member, "indexed the store")
 
 
@@ -85,44 +96,38 @@ def test_a_restored_store_has_its_index(api: API, source: str, tmp_path: pathlib
 
 
 @pytest.mark.etcd
-@pytest.mark.parametrize(("level", "expected"), [(8, 4), (7, 2)])
-def test_the_take_over_of_a_single_member(level: int, expected: int, tmp_path: pathlib.Path) -> None:
+def test_the_take_over_of_a_single_member(tmp_path: pathlib.Path) -> None:
     with Member("etcd", data_dir=str(tmp_path)) as etcd:
         etcdctl(etcd, "put", "k", "saved")
         etcd.stop()
-    with Member("martlet", [f"--max-feature-level={level}"], str(tmp_path)) as member:
+    with Member("martlet", [], str(tmp_path)) as member:
         assert etcdctl(member, "get", "k").stdout == "k\nsaved\n"
-        assert formats(member) == (expected, level) and not damage.logged(member, CONVERSION)
+        assert formats(member) == (4, 8) and not damage.logged(member, CONVERSION)
 
 
 def test_several_restored_members_fit_their_quota_without_a_conversion(snapshot: pathlib.Path) -> None:
-    cluster = Cluster("martlet", 2, [STEADY, f"--quota-backend-bytes={8 << 20}", "--max-feature-level=7"])
+    cluster = Cluster("martlet", 2, [STEADY, f"--quota-backend-bytes={8 << 20}"])
     for member in cluster.members:
         stores.martletutl("snapshot", "restore", snapshot, *stores.founding(member))
         assert damage.store(member).stat().st_size < 4 << 20
     with cluster:
         for member in cluster.members:
             etcdctl(member, "put", "k", "later")
-            assert formats(member)[0] == 2 and not damage.logged(member, CONVERSION)
+            assert formats(member) == (4, 8) and not damage.logged(member, CONVERSION)
 
 
-@pytest.mark.release("0.4.0")
-@pytest.mark.parametrize("is_encrypted", [False, True])
-@pytest.mark.parametrize("is_restored", [False, True])
-def test_a_held_member_can_be_downgraded(is_restored: bool, is_encrypted: bool, snapshot: pathlib.Path,
-                                         tmp_path: pathlib.Path) -> None:
+@pytest.mark.release
+@pytest.mark.parametrize("is_encrypted", [False, pytest.param(True, marks=pytest.mark.exhaustive)])
+def test_the_last_release_runs_a_member_that_this_one_has_restored(is_encrypted: bool, snapshot: pathlib.Path,
+                                                                   tmp_path: pathlib.Path) -> None:
     (tmp_path / "key").write_text("5a" * 32)
     flags = [f"--encryption-key-file={tmp_path}/key"] if is_encrypted else []
-    member = Member("martlet", [*flags, "--max-feature-level=7"], str(tmp_path))
-    if is_restored:
+    cluster = Cluster("martlet", 2, [STEADY, *flags])
+    for member in cluster.members:
         stores.martletutl("snapshot", "restore", snapshot, *stores.founding(member), *flags)
-    with member:
-        etcdctl(member, "put", "l", "later")
-        assert formats(member) == (2, 7) and not damage.logged(member, CONVERSION)
-        assert member.stop() == 0
-        link = damage.folder(member) / "snap/db"
-        assert link.samefile(damage.store(member)) and (b"later" in link.read_bytes()) != is_encrypted
-        link.unlink()
-        command = [f"{os.environ['MARTLET_0_4_0_BIN_DIR']}/martlet", *member.command()[1:]]
-        member.command = lambda: command  # type: ignore[method-assign]
-        assert etcdctl(member.start(), "get", "k", "m").stdout == "k\nsaved\n" * is_restored + "l\nlater\n"
+    old = run_release(cluster.members[0])
+    with cluster:
+        etcdctl(old, "put", "l", "later")
+        for member in cluster.members:
+            assert etcdctl(member, "get", "k", "m").stdout == "k\nsaved\nl\nlater\n"
+            assert formats(member) == (4, 8) and not damage.logged(member, CONVERSION)

@@ -15,7 +15,6 @@ pytestmark = pytest.mark.exhaustive
 
 api = fixtures.api
 
-HOLD = "--max-feature-level=6"
 # The values compress well, and together exceed the 64 MiB from which a store gets an index.
 KEYS, VALUE_BYTES = 3000, 30_000
 ALL_KEYS = {"key": b"\0", "range_end": b"\0"}
@@ -58,30 +57,12 @@ def index_blocks(content: bytes) -> list[int]:
 
 
 def test_the_life_of_an_index(api):
-    with Member("martlet", [HOLD, STEADY]) as member:
+    with Member("martlet", [STEADY]) as member:
         with api.patient(member) as channel:
             lease = api.grpc.LeaseStub(channel).LeaseGrant(api.pb.LeaseGrantRequest(TTL=3600), timeout=60).ID
         write(api, member, range(100), lease=lease)
         write(api, member, range(100, KEYS))
         expected = state(api, member)
-        eventually("format 2", lambda: damage.metrics(member)["martlet_store_format"] == 2)
-        assert member.stop() == 0
-
-        # A kill while the index is being built, or soon after.
-        member.flags = ["--max-feature-level=7", STEADY]
-        member.start()
-        eventually("format 3", lambda: damage.metrics(member)["martlet_store_format"] == 3, pause=0.001)
-        member.kill()
-        member.start()
-        assert state(api, member) == expected
-        eventually("a start from the index", lambda: restarts_from_index(member), seconds=120, pause=0.5)
-        assert state(api, member) == expected
-
-        # The conversion to the next format keeps the index.
-        assert member.stop() == 0
-        member.flags = [STEADY]
-        member.start()
-        eventually("format 4", lambda: damage.metrics(member)["martlet_store_format"] == 4, seconds=120)
         assert restarts_from_index(member) and state(api, member) == expected
 
         assert member.stop() == 0

@@ -4,7 +4,6 @@ network between members, and bootstrap flags that are left set."""
 import concurrent.futures
 import contextlib
 import json
-import os
 import urllib.request
 
 import pytest
@@ -29,11 +28,8 @@ def put(member: Member) -> None:
     eventually(f"a put at {member.name}", lambda: etcdctl(member, "put", "key", "value"))
 
 
-def add(cluster: Cluster, via: Member, program: str | None = None) -> Member:
+def add(cluster: Cluster, via: Member) -> Member:
     joiner = cluster.joiner()
-    if program:
-        command = [program, *joiner.command()[1:]]
-        joiner.command = lambda: command
     etcdctl(via, "member", "add", joiner.name, f"--peer-urls={joiner.peer_url}")
     cluster.wait_until_listed(joiner)
     return joiner.start()
@@ -77,15 +73,10 @@ def test_a_returning_member_forms_a_quorum_with_one_that_it_does_not_know():
 
 
 @pytest.mark.exhaustive
-@pytest.mark.parametrize("version", ["current", pytest.param("released", marks=pytest.mark.release("0.2.0"))])
-def test_a_returning_member_follows_a_leader_that_it_does_not_know(version):
-    program = None
-    if version == "released":
-        program = os.path.join(os.environ["MARTLET_RELEASED_BIN_DIR"], "martlet")
-    with Cluster("martlet", size=4, flags=[*LENIENT, "--max-feature-level=1"]) as cluster:
-        cluster.flags = LENIENT  # for the joiner, which may not know the other flag
+def test_a_returning_member_follows_a_leader_that_it_does_not_know():
+    with Cluster("martlet", size=4, flags=LENIENT) as cluster:
         away = stop_follower(cluster)
-        make_leader(add(cluster, cluster.leader(), program), cluster)
+        make_leader(add(cluster, cluster.leader()), cluster)
         remedy(cluster, away.name, {"Start it": lambda _: away.start()})
         put(away)
 

@@ -1,7 +1,5 @@
-"""Appends and snapshots are compressed for a distant member, unless it runs a released version."""
+"""Appends and snapshots are compressed for a distant member, also if it runs the last release."""
 
-import os
-import pathlib
 import re
 from typing import Any
 
@@ -11,29 +9,16 @@ from cluster_network import NetworkCluster, NetworkMember, UnixConnection, why_i
 from harness import STEADY
 from member_tools import wait_for_log
 from support import fixtures
+from support.releases import run_release
 
 pytestmark = pytest.mark.root
 
-RELEASED = os.environ.get("MARTLET_RELEASED_BIN_DIR", "")
 FLAGS = [STEADY, "--snapshot-count=10", "--snapshot-catchup-entries=5"]
 VALUE = b'{"kind":"Pod","apiVersion":"v1"}' * 4000
 PUT_COUNT = 40
 PLAIN_BYTES = PUT_COUNT * len(VALUE)
 
 api = fixtures.api
-
-
-class ReleasedMember(NetworkMember):
-    def command(self) -> list[str]:
-        return [str(pathlib.Path(RELEASED) / "martlet"), *super().command()[1:]]
-
-
-class MixedCluster(NetworkCluster):
-    """The last member runs the released version."""
-
-    def _member(self, number: int) -> NetworkMember:
-        kind = ReleasedMember if number == 3 else NetworkMember
-        return kind(number, list(self.flags))
 
 
 def sent_bytes(member: NetworkMember, peer: int) -> float:
@@ -72,9 +57,11 @@ def lead(api: API, members: list[Any]) -> None:
 
 
 @pytest.mark.skipif(why_impossible() is not None, reason=why_impossible() or "")
-@pytest.mark.parametrize("is_released", [False, pytest.param(True, marks=pytest.mark.release("0.2.0"))])
+@pytest.mark.parametrize("is_released", [False, pytest.param(True, marks=[pytest.mark.release, pytest.mark.exhaustive])])
 def test_distant_follower(api: API, is_released: bool) -> None:
-    cluster = (MixedCluster if is_released else NetworkCluster)(flags=FLAGS)
+    cluster = NetworkCluster(flags=FLAGS)
+    if is_released:
+        run_release(cluster.members[2])
     cluster.switch.all_links(delay=0.002)
     with cluster:
         members: list[Any] = cluster.members
@@ -85,7 +72,7 @@ def test_distant_follower(api: API, is_released: bool) -> None:
         put_all(api, leader, b"append")
         check_equal_stores(api, members)
         appended = sent_bytes(leader, peer)
-        assert appended > PLAIN_BYTES if is_released else appended < PLAIN_BYTES / 2
+        assert appended < PLAIN_BYTES / 2
 
         def is_snapshot_compressed(rounds_of_puts: int) -> bool:
             follower.stop()
@@ -97,7 +84,7 @@ def test_distant_follower(api: API, is_released: bool) -> None:
             return sent_bytes(leader, peer) - before < 0.75 * rounds_of_puts * PLAIN_BYTES
 
         # Chunks are plain until the restarted peer has greeted the leader's link, which a small snapshot can outrun.
-        assert not is_snapshot_compressed(2) if is_released else any(map(is_snapshot_compressed, range(2, 7)))
+        assert any(map(is_snapshot_compressed, range(2, 7)))
 
 
 @pytest.mark.skipif(why_impossible() is not None, reason=why_impossible() or "")

@@ -25,22 +25,26 @@ def cluster_id(app: Application) -> int:
     return app.call("KV.Range", key=b"app/").header.cluster_id
 
 
-@pytest.mark.parametrize("managed, with_secrets, tag", [
-    pytest.param(True, True, "", id="managed-secrets"),
-    pytest.param(False, False, "0.4.0", id="plain-unbound", marks=pytest.mark.release("0.4.0")),
-    pytest.param(True, False, "0.4.0", id="managed-unbound", marks=pytest.mark.release("0.4.0")),
-    pytest.param(False, True, "", id="plain-secrets", marks=pytest.mark.long)])
-def test_a_drill_in_another_namespace(api, kubernetes, tmp_path, managed, with_secrets, tag):
+@pytest.mark.parametrize("managed, with_secrets, is_labelled", [
+    pytest.param(True, True, True, id="managed-secrets"),
+    pytest.param(False, False, False, id="plain-unlabelled"),
+    pytest.param(True, False, False, id="managed-unlabelled"),
+    pytest.param(False, True, True, id="plain-secrets", marks=pytest.mark.long)])
+def test_a_drill_in_another_namespace(api, kubernetes, tmp_path, managed, with_secrets, is_labelled):
     target = tmp_path / "backup"
-    release = Release(kubernetes, managed=managed, image={"tag": tag}, extraArgs=kube.SHORT_OUTAGE,
+    release = Release(kubernetes, managed=managed, extraArgs=kube.SHORT_OUTAGE,
                       backup={"url": "file:///backup"}, **kube.backup_volume(target)).apply()
     app, members = Application(api, release), release.members()
     kubernetes.wait("the backup", lambda: b"history-" in kubernetes.objects.secret("demo-etcd-state")["state.json"])
     release.ctl("put", "owner", "original")
     copy = release.copy_to(kubernetes.add_namespace("drill"), with_secrets)
+    for ordinal in [] if is_labelled else members:
+        # Only the member list then shows where the volume comes from.
+        label, = copy.volume(ordinal).glob("*/POD")
+        label.unlink()
 
     with app.case("run a copy while pod 2 is down"), release.stopped(2):
-        copy.apply(wait=False, image={"tag": ""}).start(0, 1, 2)
+        copy.apply(wait=False).start(0, 1, 2)
         assert_no_member_starts(copy, 0, 1, 2)
         copy.wait_for_reason(0, "CopiedVolume", "Set recover=copy ")
     with pytest.raises(AssertionError):
@@ -58,7 +62,6 @@ def test_a_drill_in_another_namespace(api, kubernetes, tmp_path, managed, with_s
     assert len({item.history for item in backups.objects(target)}) == 1
     copy.uninstall()
 
-    release.apply(image={"tag": ""})
     assert "original" in release.ctl("get", "owner")
     assert release.members() == members and "drill" not in release.ctl("member", "list")
     app.verify()

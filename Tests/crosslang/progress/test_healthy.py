@@ -33,26 +33,12 @@ def test_wait_fails_with_what_is_missing():
         assert member.is_healthy()
 
 
-@pytest.mark.release("0.6.0")
-def test_wait_does_not_take_the_word_of_an_earlier_release():
-    cluster = Cluster("martlet")
-    released = run_release(cluster.members[0])
-    with cluster:
-        assert Operator(cluster).run("martletctl status --wait 100s").returncode == 0
-        Operator(released).wait_until_healthy()
-        done = Operator(released).run("martletctl status --wait 100s")
-        assert done.returncode == 1 and "needs an upgraded member" in done.stderr, done
-
-
-@pytest.mark.release("0.6.0")
+@pytest.mark.release
 @pytest.mark.exhaustive
-@pytest.mark.parametrize("is_upgraded", [True, False])
-def test_a_stalled_member_that_an_earlier_release_describes(api, sync_program, is_upgraded):
+def test_a_stalled_member_that_the_last_release_describes(api, sync_program):
     """Its log counts as hung only after an election timeout, and it is only one entry behind."""
     cluster = Cluster("martlet", flags=[STEADY])
     released, stalled = run_release(cluster.members[0]), cluster.members[2]
-    if not is_upgraded:
-        run_release(stalled)
     disk = FaultyDisk(stalled, sync_program)
     with cluster:
         lead(api, cluster, released)

@@ -35,12 +35,10 @@ REQUIRE_LEADER = [("hasleader", "true")]
 class Scene(contextlib.ExitStack):
     """A cluster whose last member is a follower with a disk that can fail."""
 
-    def __init__(self, api, sync_program: str, has_released_peers: bool = False):
+    def __init__(self, api, sync_program: str):
         super().__init__()
         self.api, self.cluster = api, Cluster("martlet")
         *self.others, self.member = self.cluster.members
-        for other in self.others if has_released_peers else []:
-            run_release(other)
         self.disk = FaultyDisk(self.member, sync_program)
         self.enter_context(self.cluster)
         lead(api, self.cluster, self.others[0])
@@ -81,13 +79,11 @@ def assert_sent_elsewhere(call) -> None:
     assert is_not_executed(caught.value), caught.value
 
 
-@pytest.mark.parametrize(("fault", "has_released_peers"), [
-    ("full", False), *(pytest.param(fault, False, marks=pytest.mark.exhaustive) for fault in ("hung", "failing")),
-    pytest.param("hung", True, marks=[pytest.mark.release("0.6.0"), pytest.mark.exhaustive])])
-def test_what_ends_and_what_continues(api, stubs, sync_program, fault, has_released_peers):
+@pytest.mark.parametrize("fault", ["full", *(pytest.param(fault, marks=pytest.mark.exhaustive) for fault in ("hung", "failing"))])
+def test_what_ends_and_what_continues(api, stubs, sync_program, fault):
     pb = api.pb
     health_pb, health_grpc = load(stubs, "health/v1", "health")
-    with Scene(api, sync_program, has_released_peers) as scene:
+    with Scene(api, sync_program) as scene:
         member, kv = scene.member, scene.kv
 
         def health() -> str:
@@ -144,6 +140,26 @@ def test_a_lease_that_is_renewed_there_survives(scene):
         while time.monotonic() < end:
             assert next(responses).TTL == 5
         assert scene.administrator.read("leased").count == 1
+
+
+@pytest.mark.parametrize("fault", ["failing", pytest.param("hung", marks=pytest.mark.exhaustive)])
+def test_a_waiter_that_knows_only_that_member_does_not_keep_the_lock(scene, fault):
+    import v3lock_pb2 as pb
+    import v3lock_pb2_grpc
+
+    healthy = v3lock_pb2_grpc.LockStub(scene.enter_context(scene.api.patient(scene.others[0])))
+    held = healthy.Lock(pb.LockRequest(name=b"lock", lease=scene.grant(600)), timeout=SECONDS)
+    lease = scene.grant(5)
+    # As etcd's Go client does, it queues with a key of its own, and keeps trying to renew its lease.
+    scene.put(b"lock/%x" % lease, lease=lease)
+
+    def renew() -> None:
+        with contextlib.suppress(grpc.RpcError):
+            next(scene.leases.LeaseKeepAlive(iter([scene.api.pb.LeaseKeepAliveRequest(ID=lease)]), timeout=SECONDS))
+
+    with repeating(renew, pause=0.5), scene.lagging(fault):
+        healthy.Unlock(pb.UnlockRequest(key=held.key), timeout=SECONDS)
+        assert healthy.Lock(pb.LockRequest(name=b"lock", lease=scene.grant(600)), timeout=SECONDS).key
 
 
 @contextlib.contextmanager
@@ -258,7 +274,7 @@ def test_a_learner_that_lags_is_not_promoted(sync_program, fault):
 
 
 @pytest.mark.exhaustive
-@pytest.mark.parametrize("is_released", [False, pytest.param(True, marks=pytest.mark.release("0.6.0"))])
+@pytest.mark.parametrize("is_released", [False, pytest.param(True, marks=pytest.mark.release)])
 def test_a_slow_leader_that_the_quorum_needs_keeps_writing(api, sync_program, is_released):
     cluster = Cluster("martlet")
     leader, follower, stopped = cluster.members

@@ -111,9 +111,9 @@ def test_leadership_transfers(api):
         assert not [verdict["problems"] for verdict in verdicts if verdict["health"] != "healthy"]
 
 
-@pytest.mark.release("0.6.0")
+@pytest.mark.release
 @pytest.mark.exhaustive
-def test_members_that_an_earlier_release_describes_under_load(api):
+def test_members_that_the_last_release_describes_under_load(api):
     cluster = Cluster("martlet", flags=[STEADY])
     released = run_release(cluster.members[0])
     with cluster, Load(api, cluster.members, clients=3) as load:

@@ -62,8 +62,10 @@ def test_every_component_has_its_licence(release, unpacked):
 
 
 @pytest.mark.may_skip("another build")
-@pytest.mark.skipif(bool(os.environ.get("MARTLET_RELEASE_DIR")), reason="the release is that of another build")
+@pytest.mark.timeout(1800)
 def test_a_second_run_gives_the_same_files(release, tmp_path):
+    if any(release.glob("*-sources-*")):
+        pytest.skip("the release is no draft, but that of another build")
     build_release(tmp_path, "--draft", umask=0o077, cwd="/", env={**os.environ, "TZ": "Asia/Tokyo", "COLUMNS": "50"})
     assert (tmp_path / "SHA256SUMS").read_text() == (release / "SHA256SUMS").read_text()
     shutil.rmtree(tmp_path)

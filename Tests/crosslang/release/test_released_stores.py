@@ -8,11 +8,14 @@ from backups import backup
 from harness import ROOT, Member, etcdctl
 from support.archives import extract
 
+ARCHIVES = [pytest.param(path, id=f"{path.parent.name}-{name}", marks=marks)
+            for name, marks in (("encrypted-and-backup", []), ("indexed", [pytest.mark.slow]))
+            for path in sorted((ROOT / "Tests/released").glob(f"*/{name}.tar.gz"))]
 
-@pytest.mark.parametrize("commit", ["2b4167a6", "d04ea583", "1255ee0f"])
-@pytest.mark.parametrize("archive", ["encrypted-and-backup.tar.gz", pytest.param("indexed.tar.gz", marks=pytest.mark.slow)])
-def test_all_pairs_are_there(commit, archive, tmp_path):
-    extract(ROOT / "Tests/released" / commit / archive, tmp_path)
+
+@pytest.mark.parametrize("archive", ARCHIVES)
+def test_all_pairs_are_there(archive, tmp_path):
+    extract(archive, tmp_path)
     [files], [checksum], key = tmp_path.glob("*/member"), tmp_path.glob("*.sha256"), tmp_path / "test.key"
     files.parent.rename(tmp_path / "data")
     with Member("martlet", [f"--encryption-key-file={key}"] if key.exists() else [], data_dir=str(tmp_path)) as member:

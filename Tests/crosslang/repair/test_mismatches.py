@@ -1,10 +1,9 @@
 """Members whose data differs while no majority can decide, and changes that cannot read their data.
 
-The stores have no checksums here, so that a changed byte goes unnoticed until a transaction depends on it.
+The wrong values have valid checksums, so that they go unnoticed until a transaction depends on them.
 """
 
 import contextlib
-import os
 import time
 
 import damage
@@ -18,27 +17,16 @@ from support.status import Operator, Step, remedy
 
 pytestmark = pytest.mark.slow
 
-FLAGS = ["--heartbeat-interval=50", "--election-timeout=500", "--max-feature-level=2"]
+FLAGS = ["--heartbeat-interval=50", "--election-timeout=500"]
 VALUE = "a value that is easy to find in a file"
 ALARM = "the CORRUPT alarm is raised for the cluster"
-
-
-def overwrite(member: Member, offset: int, byte: int) -> None:
-    """Changes a byte of the store's file, at this distance from the beginning of VALUE."""
-    path = damage.store(member)
-    content = path.read_bytes()
-    places = [place for place in range(len(content)) if content.startswith(VALUE.encode(), place)]
-    assert places, "the value is not in the store's file"
-    with path.open("r+b") as file:
-        for place in places:
-            os.pwrite(file.fileno(), bytes([byte]), place + offset)
 
 
 def falsify(cluster: Cluster, member: Member) -> None:
     """Stores VALUE on all members, and changes it on one."""
     succeed(member, "put", "decides", VALUE)
     assert member.stop() == 0
-    overwrite(member, 0, ord("A"))
+    damage.forge(member, VALUE.encode(), VALUE.upper().encode())
     member.start()
     cluster.leader()
 
@@ -169,7 +157,7 @@ def test_an_operator_decides_between_two_members(api):  # noqa: F811
             eventually(error, lambda words=words, error=error:
                        error in martletctl(wrong, "alarm", "resolve", *words, check=False).stderr)
         assert wrong.stop() == 0
-        overwrite(wrong, 0, ord("A"))
+        damage.forge(wrong, VALUE.encode(), VALUE.upper().encode())
         wrong.start(wait=False)
         # One endpoint is enough, even that of the member that is not kept.
         remedy([wrong], ALARM, {"keep the data of m2": Step.run})
@@ -197,7 +185,7 @@ def test_a_transaction_that_cannot_read_a_pair_stops_the_member(api):  # noqa: F
         assert member.stop() == 0
         member.start()
         # The length of the value now exceeds that of its pair.
-        overwrite(member, -1, 0x7f)
+        damage.forge(member, bytes([len(VALUE)]) + VALUE.encode(), b"\x7f" + VALUE.encode())
         with pytest.raises(grpc.RpcError):
             compare(api, member)
         assert member.process.wait(timeout=60) == 1

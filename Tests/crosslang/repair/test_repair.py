@@ -9,6 +9,7 @@ import json
 import os
 import pathlib
 import random
+import re
 import shutil
 import subprocess
 import tempfile
@@ -23,10 +24,10 @@ from seeds import IS_LONG, make_seed
 from sidecars import proxy
 from support import fixtures
 from support.damage_model import LEASE, ROOT, Clients, Injections, Session
+from support.releases import run_release
 from support.repairs import key_flag, start_all
 from support.status import Operator, Step, remedy
 from support.unlinted import (
-    ReleasedCluster,
     etcd_put,
     first_segment,
     frames,
@@ -50,16 +51,10 @@ def tool(name: str, *arguments: str) -> subprocess.CompletedProcess:
                           check=False)
 
 
-def wait_for_checksums(*members: Member) -> None:
-    for member in members:
-        eventually("format 4", lambda m=member: damage.metrics(m).get("martlet_store_format") == 4)
-
-
 @contextlib.contextmanager
 def started(api: API, given: Cluster | None = None):
     """A cluster with one key that all members have, and whose first member is a follower."""
     with given or Cluster("martlet", flags=list(FLAGS)) as cluster:
-        wait_for_checksums(*cluster.members)
         make_follower(api, cluster, cluster.members[0])
         etcd_put(api, cluster.members[0], b"first")
         check_equal_stores(api, cluster.members)
@@ -105,7 +100,6 @@ def test_random_damage(api, tmp_path, files):
     flags = [*FLAGS, STEADY] + ([key_flag(tmp_path / "key")] if files == "encrypted" else [])
     with Cluster("martlet", flags=flags) as cluster:
         victim, *others = cluster.members
-        wait_for_checksums(*cluster.members)
         with api.patient(victim) as channel:
             api.grpc.LeaseStub(channel).LeaseGrant(api.pb.LeaseGrantRequest(ID=LEASE, TTL=10**6))
         etcdctl(victim, "user", "add", ":".join(ROOT))
@@ -195,6 +189,20 @@ def test_scrub_command(api):
         assert (damage.folder(victim) / "db/damaged/store.mdb").exists()
 
 
+def test_scrub_names_the_damage_of_a_defragmented_leader(api):
+    with started(api, Cluster("martlet", flags=[*FLAGS, "--store-compression=false"])) as cluster:
+        leader = cluster.leader()
+        for number in range(50):
+            etcdctl(leader, "put", f"k{number}", "marked" + os.urandom(8).hex())
+        etcdctl(leader, "defrag")
+        for found in re.finditer(b"marked", damage.store(leader).read_bytes()):
+            patch(damage.store(leader), found.start(), lambda byte: byte ^ 1)
+        done = tool("martletctl", "scrub", f"--endpoints={leader.endpoint}")
+        assert "Found damage" in done.stderr, done.stderr
+        eventually("the repair", lambda: damage.repairs(leader))
+        assert "store.mdb.defrag" not in done.stderr + leader.whole_log()
+
+
 def test_scrub_requires_root():
     with Member("martlet") as member:
         for arguments in ("user add root:r", "user add alice:a", "auth enable"):
@@ -227,7 +235,6 @@ def test_background_scrub(api):
 @pytest.mark.parametrize("name", ["db/store.mdb", "log/0000000000000001.log", "IDENTITY"])
 def test_a_single_member_refuses(api, name):
     with Member("martlet") as member:
-        wait_for_checksums(member)
         etcd_put(api, member, b"first")
         damage.ruin(damage.folder(member) / name)
         assert tool("martletctl", "scrub", f"--endpoints={member.endpoint}").returncode == 1
@@ -273,7 +280,6 @@ def test_configuration_mistakes_cause_no_repair(api, tmp_path):
 
 def test_a_store_of_another_cluster_is_refused():
     with Member("martlet") as member, Member("martlet") as other:
-        wait_for_checksums(member, other)
         assert member.stop() == other.stop() == 0
         shutil.copy(damage.store(other), damage.store(member))
         assert "belongs to cluster" in refused(member)
@@ -501,11 +507,12 @@ def test_frequent_repairs_are_delayed(api):
         eventually("four lines", lambda: len(damage.logged(victim, "the repair has finished")) == 4)
 
 
-@pytest.mark.release("0.2.0")
+@pytest.mark.release
 def test_repair_from_released_members(api):
-    cluster = ReleasedCluster("martlet", flags=list(FLAGS))
-    victim = cluster.members[0]
-    victim.is_released = False
+    cluster = Cluster("martlet", flags=list(FLAGS))
+    victim, *others = cluster.members
+    for member in others:
+        run_release(member)
     with cluster:
         make_follower(api, cluster, victim)
         etcd_put(api, victim, b"first")
@@ -514,5 +521,4 @@ def test_repair_from_released_members(api):
         check_repaired(api, cluster, victim.start(), store=1)
         # The repaired directory is still one that the release can use.
         assert victim.stop() == 0
-        victim.is_released = True
-        assert value(victim.start(), "after") == "v"
+        assert value(run_release(victim).start(), "after") == "v"

@@ -96,8 +96,6 @@ def test_a_snapshot_does_not_destroy_one_side_of_an_undecided_mismatch(tmp_path)
     restore_with_values(cluster, tmp_path, ["first", "second", "third"])
     with cluster:
         for member in cluster.members:
-            eventually("level 8", lambda m=member: "feature level 8" in m.whole_log())
-        for member in cluster.members:
             assert member.stop() == 0
             member.flags.append("--corrupt-check-time=300ms")
         for member in cluster.members:

@@ -1,6 +1,5 @@
 """A member whose committed entries contradict its leader's stops serving, keeps its files, and the operator chooses."""
 
-import os
 import pathlib
 import shutil
 
@@ -9,6 +8,7 @@ import pytest
 from cluster_load import eventually
 from harness import Cluster, Member, etcdctl
 from member_tools import martletctl
+from support.releases import run_release
 from support.repairs import FLAGS, key_flag, keys, martletutl, put, set_aside, start_all
 from support.status import Operator, Step, remedy
 
@@ -16,7 +16,6 @@ pytestmark = pytest.mark.slow
 
 PROBLEM = "have committed different histories"
 FIRST = [f"first/{number}" for number in range(5)]
-RELEASED = os.environ.get("MARTLET_RELEASED_BIN_DIR")
 
 
 def split(cluster: Cluster, copy: pathlib.Path, writes: int) -> list[str]:
@@ -104,7 +103,6 @@ def test_keep_the_history_of_the_member(tmp_path):
     flags = [*FLAGS, "--snapshot-count=5", "--snapshot-catchup-entries=1", key_flag(tmp_path / "key")]
     with Cluster("martlet", flags=flags) as cluster:
         first, *others = cluster.members
-        eventually("level 8", lambda: "feature level 8" in first.whole_log())
         split(cluster, tmp_path / "copy", writes=30)
         for member in others:
             assert member.stop() == 0
@@ -121,22 +119,14 @@ def test_keep_the_history_of_the_member(tmp_path):
         assert keys(first) == ["common", *FIRST]
 
 
-class Released(Member):
-    def command(self) -> list[str]:
-        return [f"{RELEASED}/martlet", *super().command()[1:]]
-
-
-class MixedCluster(Cluster):
-    """Only the first member runs this release."""
-
-    def _member(self, number: int) -> Member:
-        return (Member if number == 1 else Released)(self.kind, list(self.flags), name=f"m{number}")
-
-
-@pytest.mark.release("0.2.0")
+@pytest.mark.release
+@pytest.mark.exhaustive
 def test_a_released_leader(tmp_path):
     """The leader's log is longer than the member's."""
-    with MixedCluster("martlet", flags=list(FLAGS)) as cluster:
+    cluster = Cluster("martlet", flags=list(FLAGS))
+    for member in cluster.members[1:]:
+        run_release(member)
+    with cluster:
         first, other, _ = cluster.members
         second = split(cluster, tmp_path / "copy", writes=20)
         check_has_stopped(first.start(wait=False), other)

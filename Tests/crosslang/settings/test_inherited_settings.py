@@ -62,7 +62,7 @@ def test_a_copy_has_the_settings_and_a_paused_backup(primary, tmp_path, make):
         assert values(copy, "quota-backend-bytes") == {"m1": ("1073741824", "setting")}
         assert values(copy, "backup-url") == {"m1": ("", "default")}
         # It would prune everything, if it could.
-        succeed(copy, "setting", "set", "backup-retention", "1s")
+        succeed(copy, "setting", "set", "backup-retention", "1s", "--force")
         succeed(copy, "put", "copied", "v")
         eventually("the line", lambda: any(line.get("key") == "copied" for line in audit_lines(copy)))
         Operator(copy).wait_for_problem(PAUSED)
@@ -99,7 +99,7 @@ def test_the_backup_resumes_after_a_disaster(primary, tmp_path):
         backups.backup("restore", f"--from=file://{tmp_path}/backup", f"--data-dir={member.data}")
         member.start()
         remedy(cluster, PAUSED, {"If the original cluster is gone": Step.run})
-        assert "restorable to revision" in cluster.ctl("status").stdout
+        assert " ago, at revision" in cluster.ctl("status").stdout
         assert len({item.history for item in backups.objects(tmp_path / "backup")}) == 2
         # The log begins after the restore, so these get the settings in a snapshot.
         cluster.join("b")

@@ -46,7 +46,6 @@ def test_an_adopted_members_flags_reach_a_newcomer():
     member = cluster.old[0]
     member.flags += FLAGS
     with cluster:
-        cluster.wait_for_level()
         member.adopt()
         member.restart()
         eventually("the saved stage", lambda: member.stage == "started")

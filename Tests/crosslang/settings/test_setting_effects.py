@@ -21,7 +21,6 @@ from support.status import Operator, Step, remedy
 pytestmark = pytest.mark.slow
 
 api = fixtures.api
-PREVIOUS = os.environ.get("MARTLET_0_3_0_BIN_DIR")
 
 
 class Writer(threading.Thread):
@@ -209,22 +208,23 @@ def test_a_member_without_a_key_cannot_join(tmp_path):
         joiner.start()
 
 
-@pytest.mark.parametrize("release", [
-    "held", pytest.param("0.3.0", marks=pytest.mark.release("0.3.0"))])
-def test_the_members_to_upgrade_are_named(release):
-    cluster = Cluster("martlet", 2)
-    first, second = cluster.members
-    words = [*second.command(), "--max-feature-level=6"]
-    second.command = lambda: words if release == "held" else [f"{PREVIOUS}/martlet", *words[1:-1]]
-    with cluster:
-        assert fail(first, "0.4.0 or later", "setting", "set", "audit-log", "audit.log").stderr.endswith(": m2\n")
-        assert values(first, "audit-log")["m1"] == ("", "default")
-        if release != "held":
-            fail(second, "this server has no settings", "setting", "list")
+def test_hours_of_a_setting_do_not_become_revisions_unasked():
+    change = ("setting", "set", "auto-compaction-mode", "revision")
+    with Member("martlet") as member:
+        succeed(member, "setting", "set", "auto-compaction-retention", "24")
+        fail(member, "would become one of 24 revisions", *change)
+        succeed(member, "setting", "set", "auto-compaction-retention", "1000")
+        succeed(member, *change)
+
+
+def test_members_with_different_v2_prefixes_are_reported():
+    with Cluster("martlet", 2, flags=["--enable-v2", "--experimental-enable-v2v3=/v2"]) as cluster:
+        first, second = cluster.members
+        Operator(first).wait_until_healthy()
         second.stop()
-        del second.command
+        second.flags = [flag for flag in second.flags if "v2v3" not in flag]
         second.start()
-        succeed(first, "setting", "set", "audit-log", "audit.log")
+        eventually("the problem", lambda: "another prefix for v2 keys" in martletctl(first, "status", check=False).stdout)
 
 
 def test_hours_of_a_flag_do_not_become_revisions_unasked():

@@ -102,7 +102,6 @@ def repair(member: Subject) -> list[str]:
 
 def adoption(member: Subject) -> list[str]:
     member.fill()
-    eventually("the level", lambda: "the cluster is at feature level" in member.whole_log())
     member.stop()
     return member.adopt_command()
 

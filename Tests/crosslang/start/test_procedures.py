@@ -124,13 +124,11 @@ def test_containers_on_a_host_without_serial_numbers_get_other_addresses_at_a_re
 
 
 @pytest.mark.slow
-def test_a_recovered_member_that_once_joined_asks_nobody():
+def test_a_recovered_member_that_once_joined_does_not_join_again():
     with ManagedCluster(2) as cluster:
-        founder, survivor = cluster.members
+        survivor = cluster.members[1]
         for member in cluster.members:
             member.kill()
         martletutl(survivor, "recover", "--yes")
-        survivor.flags.append("--log-level=debug")
         assert starts.attempt(survivor) == "serves"
-        assert not [line for line in survivor.whole_log().splitlines()
-                    if "a peer does not respond" in line and founder.peer_url in line]
+        assert "joining a cluster" not in survivor.whole_log()

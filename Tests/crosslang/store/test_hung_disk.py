@@ -86,7 +86,10 @@ class Checks(contextlib.ExitStack):
 
     def renew(self, channel):
         request = self.api.pb.LeaseKeepAliveRequest(ID=self.lease)
-        return next(self.api.grpc.LeaseStub(channel).LeaseKeepAlive(iter([request]), timeout=5)).TTL
+        # Successive hangs can keep the member behind for so long that it sends renewals elsewhere too.
+        with unless_sent_elsewhere(is_possible=is_lagging(self.member)):
+            return next(self.api.grpc.LeaseStub(channel).LeaseKeepAlive(iter([request]), timeout=5)).TTL
+        return True
 
     def forwarding(self, unless):
         """A put that the member receives is committed by the others."""

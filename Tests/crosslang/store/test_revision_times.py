@@ -2,7 +2,6 @@
 
 import base64
 import json
-import pathlib
 import subprocess
 import time
 
@@ -13,6 +12,7 @@ from cluster_load import eventually
 from harness import Cluster, Member, etcdctl
 from member_tools import add_replica, tool
 from sidecars import proxy
+from support.releases import member_without_times
 from support.sessions import Session, http, refusal
 
 FUTURE = 1 << 45
@@ -140,7 +140,6 @@ def test_compaction_shrinks_the_records_in_the_file(secured):
 def test_followers_and_a_new_read_replica_agree(stubs):
     with Cluster("martlet", size=2) as cluster:
         writer = Session(cluster.members[0])
-        eventually("feature level 5", lambda: writer.at(FUTURE))
         changes = [(key, eventually("a put", lambda k=key: writer.put(k))) for key in "abc"]
         expected = writer.origins(*changes)
         assert all(origin.time for origin in expected)
@@ -167,20 +166,11 @@ def test_a_standby_has_the_times_of_the_primary(stubs, tmp_path):
             assert "standby" in refusal(lambda: reader.at(FUTURE)).details()
 
 
-def test_earlier_revisions_have_no_time(stubs):
-    with Member("martlet", ["--max-feature-level=4"], name="held") as member:
+def test_earlier_revisions_have_no_time(stubs, tmp_path):
+    with member_without_times(tmp_path) as member:
         session = Session(member)
-        old = ("k", session.put("k"))
-        error = refusal(lambda: session.at(FUTURE))
-        assert error.code() == grpc.StatusCode.FAILED_PRECONDITION
-        assert "feature level 5" in error.details() and error.details().endswith("held")
-        assert session.origins(old)[0].time == 0
-        member.stop()
-        assert b"mvcc.origins" not in pathlib.Path(
-            member.directory, "data/member/db/store.mdb").read_bytes()
-        member.flags.remove("--max-feature-level=4")
-        session = Session(member.start())
+        old = ("k9", session.get("k9").kvs[0].mod_revision)
         assert session.at(FUTURE).earliest_time == 0
-        unknown, known = session.origins(old, ("k", session.put("k")))
+        unknown, known = session.origins(old, ("k9", session.put("k9")))
         early = session.at(known.time - 1)
         assert (unknown.time, early.revision, early.earliest_time) == (0, 0, known.time)

@@ -1,36 +1,55 @@
-"""The conversion of a store to format 4, and the quota of a compressed store."""
+"""The conversion of old stores when they are opened, and the quota of a compressed store."""
 
-import concurrent.futures
 import contextlib
+import gzip
+import json
 import os
 import pathlib
-import threading
+import subprocess
 
 import damage
 import grpc
 import pytest
+import stores
 from cluster_load import API, check_equal_stores, eventually
-from harness import STEADY, Cluster, Member, etcdctl
+from harness import ROOT, STEADY, Cluster, Member, etcdctl
 from support import fixtures, unlinted
 from support.archives import extract
-from support.releases import each_released_folder
+from support.releases import run_release
 from support.status import Step, remedy
 from support.unlinted import fill, released
 
 pytestmark = pytest.mark.exhaustive
 
-HOLD = "--max-feature-level=2"
-
 api = fixtures.api
 small_disk = unlinted.small_disk
 
+CONVERTED = "converted the store to the current format"
+# The last release writes store format 1 at level 1, and formats 2 and 3 at level 7.
+HOLD = "--max-feature-level={}"
+# Directories in Tests/released with the store formats 1 and 2.
+OLD = ["15ff496", "ed468cf7"]
 
-def store_format(member: Member) -> int:
-    return int(damage.metrics(member)["martlet_store_format"])
+
+def unpack(archive: str, folder: pathlib.Path, *flags: str) -> Member:
+    """A member that is not started yet, on a directory from Tests/released."""
+    extract(ROOT / f"Tests/released/{archive}.tar.gz", folder)
+    [files] = folder.glob("*/member")
+    files.parent.rename(folder / "data")
+    return Member("martlet", list(flags), data_dir=str(folder))
 
 
-def wait_until_converted(*members: Member) -> None:
-    eventually("format 4", lambda: all(store_format(member) == 4 for member in members), seconds=120)
+def files_of(member: Member) -> dict[pathlib.Path, bytes | None]:
+    return {path: path.read_bytes() if path.is_file() else None for path in damage.folder(member).rglob("*")}
+
+
+def run(member: Member, *flags: str) -> subprocess.CompletedProcess[str]:
+    """For a start that ends by itself."""
+    return subprocess.run([*member.command(), *flags], capture_output=True, text=True, timeout=60, check=False)
+
+
+def directory_format(member: Member) -> str:
+    return (damage.folder(member) / "IDENTITY").read_text().splitlines()[1]
 
 
 def text(count: int) -> bytes:
@@ -52,107 +71,148 @@ def store_hash(api: API, member: Member) -> int:
         return api.grpc.MaintenanceStub(channel).HashKV(api.pb.HashKVRequest(), timeout=60).hash
 
 
-def release(member: Member) -> None:
-    """Stops the member, and lets its next start raise the feature level."""
+def upgrade(member: Member) -> None:
+    """Stops a member of the last release, and lets its next start use this one."""
     assert member.stop() == 0
-    member.flags = [flag for flag in member.flags if flag != HOLD]
+    member.flags = [flag for flag in member.flags if not flag.startswith(HOLD.format(""))]
+    del member.command
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("end", [pytest.param("clean", marks=pytest.mark.exhaustive), "killed"])
-@each_released_folder
-def test_released_data_converts(folder, end, tmp_path):
-    extract(folder / f"member-{end}.tar.gz", tmp_path)
-    made, = tmp_path.iterdir()
-    made.rename(tmp_path / "data")
-    with Member("martlet", data_dir=str(tmp_path)) as member:
-        wait_until_converted(member)
+@pytest.mark.parametrize("commit", OLD)
+def test_a_start_converts_released_data_once(commit, tmp_path):
+    with unpack(f"{commit}/member-killed", tmp_path) as member:
         member.kill()
         member.start()
-        assert store_format(member) == 4
-        released.check_pairs(member, folder, released.ROOT_LOGIN)
-        released.check_lease(member, released.ROOT_LOGIN)
+        assert len(damage.logged(member, CONVERTED)) == 1 and directory_format(member) == "format 8"
+        link = damage.folder(member) / "snap/db"
+        assert link.samefile(damage.store(member)) and not (damage.folder(member) / "db/conversion").exists()
+        released.check_pairs(member, ROOT / "Tests/released" / commit, released.ROOT_LOGIN)
 
 
-def test_a_cluster_converts_under_load_once_all_members_allow_it(api):
-    cluster = Cluster("martlet", flags=[STEADY])
-    *others, holder = cluster.members
-    holder.flags.append(HOLD)
+@pytest.mark.release
+@pytest.mark.parametrize("commit", OLD)
+def test_the_last_release_opens_a_directory_that_defrag_has_converted(commit, tmp_path):
+    member = unpack(f"{commit}/member-killed", tmp_path)
+    stores.martletutl("defrag", f"--data-dir={tmp_path}/data")
+    assert directory_format(member) == "format 8"
+    with run_release(member):
+        assert damage.metrics(member)["martlet_store_format"] == 4 and not damage.logged(member, "converting")
+        released.check_pairs(member, ROOT / "Tests/released" / commit, released.ROOT_LOGIN)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("commit", OLD)
+def test_commands_that_only_read_change_nothing(commit, tmp_path, monkeypatch):
+    member = unpack(f"{commit}/member-killed", tmp_path)
+    (scratch := tmp_path / "scratch").mkdir()
+    monkeypatch.setenv("TMPDIR", str(scratch))
+    before, source = files_of(member), f"--data-dir={tmp_path}/data"
+    report = json.loads(run(member, "--check=json").stdout)
+    assert report["ok"] and any("first converts it" in warning for warning in report["warnings"])
+    for command in (["db", "stats", source], ["db", "keys", source], ["hashkv", source], ["log", source],
+                    ["snapshot", "status", damage.store(member)], ["snapshot", "save", tmp_path / "saved", source]):
+        assert stores.martletutl(*command).stdout
+    assert files_of(member) == before
+    # These two open the log like a start.
+    stores.martletutl("recover", "--dry-run", source)
+    detached, restored = Member("martlet"), Member("martlet")
+    stores.martletutl("detach", f"--from={tmp_path}/data", *stores.founding(detached))
+    assert damage.store(member).read_bytes() == before[damage.store(member)] and directory_format(member) != "format 8"
+    assert not list(scratch.iterdir())
+    stores.martletutl("snapshot", "restore", tmp_path / "saved", *stores.founding(restored))
+    with gzip.open(ROOT / "Tests/released" / commit / "expected.json.gz") as file:
+        expected = released.without_leases(json.load(file)["kvs"])
+    for copy in (detached, restored):
+        with copy:
+            found = released.answer(copy, released.ROOT_LOGIN, "get", "", "--from-key")
+            assert released.without_leases(found["kvs"]) == expected
+
+
+@pytest.mark.slow
+def test_a_wrong_key_changes_nothing(tmp_path):
+    member = unpack("2b4167a6/encrypted-and-backup", tmp_path, f"--encryption-key-file={tmp_path}/other.key")
+    (tmp_path / "other.key").write_text("5a" * 32)
+    before = files_of(member)
+    refused = run(member)
+    assert refused.returncode == 1 and "other.key" in refused.stderr and "damage" not in refused.stderr
+    assert stores.martletutl("defrag", f"--data-dir={tmp_path}/data", *member.flags, check=False).returncode == 1
+    assert files_of(member) == before
+
+
+@pytest.mark.slow
+def test_a_single_member_keeps_its_damaged_old_store(tmp_path):
+    member = unpack("ed468cf7/member-clean", tmp_path)
+    content = damage.store(member).read_bytes()
+    damaged = content.replace(b"\x0a\x06leased", b"\x0a\x06LEASED")
+    assert damaged != content
+    damage.store(member).write_bytes(damaged)
+    for flags in (["--check"], []):
+        refused = run(member, *flags)
+        assert refused.returncode == 1 and "wrong checksum" in refused.stdout + refused.stderr
+    assert damage.store(member).read_bytes() == damaged and directory_format(member) == "format 6"
+
+
+@pytest.mark.release
+def test_a_damaged_old_store_is_repaired(api):
+    cluster = Cluster("martlet", flags=[STEADY, HOLD.format(7)])
+    for member in cluster.members:
+        run_release(member)
     with cluster:
-        write(api, holder, 5000)
-        assert {store_format(member) for member in cluster.members} == {1}
-        release(holder)
-        eventually("a leader", lambda: etcdctl(others[0], "put", "leader", "elected"))
-        is_done = threading.Event()
-
-        def load() -> None:
-            while not is_done.is_set():
-                write(api, others[0], 50, prefix=b"during")
-
-        with concurrent.futures.ThreadPoolExecutor() as pool:
-            writing = pool.submit(load)
-            try:
-                holder.start()
-                wait_until_converted(*cluster.members)
-            finally:
-                is_done.set()
-            writing.result()
-        check_equal_stores(api, cluster.members)
+        victim = cluster.members[0]
+        etcdctl(victim, "put", "key", "a value that is damaged")
+        eventually("checksums", lambda: damage.metrics(victim)["martlet_store_format"] == 2)
         for member in cluster.members:
-            eventually("the ratio", lambda m=member: damage.metrics(m)["martlet_store_compression_ratio"] < 0.5)
-            assert not damage.repairs(member)
+            upgrade(member)
+        damaged = damage.store(victim).read_bytes().replace(b"that is damaged", b"that is DAMAGED")
+        damage.store(victim).write_bytes(damaged)
+        for member in cluster.members:
+            member.start(wait=False)
+        eventually("the repair", lambda: damage.logged(victim, "the repair has finished"), seconds=120)
+        check_equal_stores(api, cluster.members)
+        assert damage.repairs(victim) == {"store": 1} and not damage.logged(victim, CONVERTED)
+        assert (damage.folder(victim) / "db/damaged/store.mdb").read_bytes() == damaged
 
 
-@pytest.mark.parametrize("is_indexed", [False, pytest.param(True, marks=pytest.mark.release("0.4.0"))])
-def test_kills_during_the_conversion(api, is_indexed):
-    member = Member("martlet", [] if is_indexed else [HOLD])
-    current = member.command
-    if is_indexed:
-        member.command = lambda: [f"{os.environ['MARTLET_0_4_0_BIN_DIR']}/martlet", *current()[1:]]
-    with member:
+@pytest.mark.release
+@pytest.mark.parametrize(("level", "old_format"), [(1, 1), (7, 3)])
+def test_kills_during_the_conversion(api, level, old_format):
+    with run_release(Member("martlet", [HOLD.format(level)])) as member:
         write(api, member, 20_000)
         expected = store_hash(api, member)
-        if is_indexed:
-            eventually("the index", lambda: damage.logged(member, "indexed the store"), seconds=120)
-        assert store_format(member) == (3 if is_indexed else 1)
-        release(member)
-        member.command = current
-        offset = os.path.getsize(member.log_path)
-        copy = pathlib.Path(f"{damage.store(member)}.defrag")
+        eventually("the old format", lambda: damage.metrics(member)["martlet_store_format"] == old_format, seconds=120)
+        upgrade(member)
+        copy = damage.folder(member) / "db/conversion/store.mdb"
+        original = damage.store(member).read_bytes()
         for size in (1, 4 << 20, 12 << 20):
-            copy.unlink(missing_ok=True)
             member.start(wait=False)
 
             def has_copied(size=size) -> bool:
                 with contextlib.suppress(FileNotFoundError):
                     return copy.stat().st_size >= size
-                return bool(damage.logged(member, "converted the store", offset))
+                return False
             eventually("the copy grows", has_copied, seconds=120, pause=0.002)
             member.kill()
-        member.start()
-        wait_until_converted(member)
-        assert store_hash(api, member) == expected
-        assert not copy.exists()
-        assert damage.metrics(member)["martlet_store_live_bytes"] < 20_000 * 4000 / 2
-        member.kill()
+            assert damage.store(member).read_bytes() == original
         assert store_hash(api, member.start()) == expected
+        assert not copy.parent.exists()
         assert damage.logged(member, "opened the data directory")[-1]["read"] == "index"
+        assert damage.metrics(member)["martlet_store_live_bytes"] < 20_000 * 4000 / 2
 
 
-def test_the_conversion_waits_for_disk_space(api, small_disk, tmp_path):
-    member = Member("martlet", [HOLD], data_dir=small_disk)
+@pytest.mark.root
+def test_a_start_names_the_space_that_it_lacks(small_disk, tmp_path):
+    member = unpack("15ff496/member-clean", pathlib.Path(small_disk))
     member.log_name = str(tmp_path / "server.log")
+    filler = fill(small_disk)
+    before, reason = files_of(member), "converting the store to the current format needs about 2 MiB"
+    assert [error["code"] for error in json.loads(run(member, "--check=json").stdout)["errors"]] == ["space"]
+    assert reason in run(member).stderr
+    assert reason in stores.martletutl("defrag", f"--data-dir={small_disk}/data", check=False).stderr
+    assert files_of(member) == before
+    os.remove(filler)
     with member:
-        write(api, member, 2000)
-        expected = store_hash(api, member)
-        release(member)
-        filler = fill(small_disk)
-        member.start()
-        eventually("a warning", lambda: damage.logged(member, "not enough disk space to convert"))
-        assert (store_format(member), store_hash(api, member)) == (1, expected)
-        remedy(member, "disk", {"Free space": lambda _: os.remove(filler)})
-        wait_until_converted(member)
-        assert store_hash(api, member) == expected
+        released.check_pairs(member, ROOT / "Tests/released/15ff496", released.ROOT_LOGIN)
 
 
 @pytest.mark.parametrize(("value", "flags", "least", "most"), [

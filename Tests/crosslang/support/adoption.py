@@ -116,11 +116,6 @@ class OldCluster(ManagedCluster):
             raise
         return self
 
-    def wait_for_level(self) -> None:
-        for member in self.old:
-            identity = member.data / "member/IDENTITY"
-            eventually("level 7", lambda identity=identity: int(identity.read_text().splitlines()[1].split()[1]) >= 7)
-
     def old_ctl(self, *arguments: str, at: OldMember | None = None, check: bool = True) -> subprocess.CompletedProcess:
         return self.ctl("--config=", f"--endpoints={(at or self.old[0]).old_url}", *self.old_flags, *arguments, check=check)
 
@@ -141,7 +136,6 @@ class OldCluster(ManagedCluster):
         eventually("a status without problems", is_managed, pause=0.2)
 
     def convert(self) -> None:
-        self.wait_for_level()
         for member in self.old:
             member.adopt(*([self.invite()] if member is not self.old[0] else []))
             member.restart()

@@ -11,6 +11,7 @@ import pathlib
 import re
 import shutil
 import subprocess
+import tempfile
 import zipfile
 
 from runner.steps import ROOT
@@ -103,3 +104,16 @@ def build(source: pathlib.Path, folder: pathlib.Path, optimized: bool = False) -
     run(folder, "mod", "tidy")
     run(folder, "build", *(["-gcflags=all=-dwarf=false"] if optimized else []))
     return folder / "example"
+
+
+def compile_packages() -> None:
+    """Fills the build cache, after which a test's program is built in seconds."""
+    with tempfile.TemporaryDirectory() as name:
+        source = pathlib.Path(name, "imports.go")
+        imports = "".join(f'import _ "{package}"\n' for package in PACKAGES)
+        source.write_text(f"package main\n{imports}func main() {{}}\n")
+        build(source, source.with_name("module"))
+
+
+if __name__ == "__main__":
+    compile_packages()

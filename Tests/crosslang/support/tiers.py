@@ -12,8 +12,8 @@ import sys
 
 import pytest
 from harness import etcd_program
+from runner import releases
 from runner.parts import PARTS
-from runner.releases import LAST, RELEASES
 from runner.steps import ROOT
 from seeds import IS_LONG
 
@@ -74,8 +74,9 @@ def part_of(item: pytest.Item) -> str:
     cost = next((name for name in names if name in COSTS), "fast")
     if long := item.get_closest_marker("long"):
         return long.args[0] if long.args else "long"
-    if any(mark.args[0] != LAST or cost == "exhaustive" for mark in item.iter_markers("release")):
-        return "upgrades"
+    # Of the parts for expensive cases, only this one builds the last release.
+    if "release" in names and cost == "exhaustive":
+        return "exhaustive"
     if "languages" in names:
         return "languages"
     if "etcd_side" in names:
@@ -135,9 +136,8 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
         pytest.skip("needs root")
     if item.get_closest_marker("long") and not IS_LONG:
         pytest.skip("MARTLET_LONG=1 runs it")
-    for mark in item.iter_markers("release"):
-        if not os.environ.get(variable := RELEASES[mark.args[0]].variable):
-            pytest.skip(f"{variable} is not set")
+    if item.get_closest_marker("release") and not os.environ.get(releases.VARIABLE):
+        pytest.skip(f"{releases.VARIABLE} is not set")
 
 
 @pytest.hookimpl(wrapper=True)

@@ -14,7 +14,6 @@ from test_martletctl_keys import Store, member, store
 from test_metrics import scrape, value
 from test_peer_port import APP, Liar, block, entry, message, number
 from test_released import answer, check_lease
-from test_rolling_upgrade import RELEASED, VARIABLE, ReleasedCluster
 from test_take_over import content, refusal
 from test_tls import Files, TLSMember, mutual
 
@@ -26,15 +25,12 @@ __all__ = [
     "APP",
     "DATA",
     "HEADERS",
-    "RELEASED",
     "SECONDS_MAX",
-    "VARIABLE",
     "WINDOW_UPDATE",
     "Disk",
     "Files",
     "Liar",
     "RawClient",
-    "ReleasedCluster",
     "SecureMember",
     "Store",
     "TLSMember",

@@ -247,7 +247,7 @@ def test_files_of_etcd_3_7(source, tmp_path):
                            cwd=tmp_path / "data/member", check=True)
     else:
         (tmp_path / "s.db").write_bytes(gzip.decompress((FILES_3_7 / "snap.db.gz").read_bytes()))
-        martletutl("snapshot", "restore", tmp_path / "s.db", *founding(member))
+        martletutl("snapshot", "restore", "--keep-revision", tmp_path / "s.db", *founding(member))
     expected = json.loads(gzip.decompress((FILES_3_7 / "expected.json.gz").read_bytes()))
     with member:
         found = answer(member, "get", "", "--from-key")

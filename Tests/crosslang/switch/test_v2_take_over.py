@@ -172,12 +172,7 @@ def test_cluster(release, starts_late):
         for member in first:
             member.wait_until_healthy()
         if leader not in first:
-            # Without all members the feature level stays at 1, so the nodes get new indexes.
-            def values(nodes):
-                return {key: (node.get("value"), node.get("expiration"))
-                        for key, node in nodes.items()}
-
-            assert values(eventually("the import", lambda: dump(lagging))) == values(expected)
+            assert eventually("the import", lambda: dump(lagging)) == expected
             write(lagging, "/after", value="1")
             expected = dump(lagging)
             become_martlet(leader)

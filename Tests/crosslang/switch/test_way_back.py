@@ -88,6 +88,24 @@ def test_the_snapshots_of_a_rehearsal_are_refused():
         assert "real" in cluster.shell(member, "martletutl db keys --data-dir data/before-etcd-*")
 
 
+def test_etcd_renews_a_lease_for_its_whole_time():
+    """A stopping leader records the remaining time of each lease."""
+    with SwitchedCluster("plain", size=1) as cluster:
+        [member] = cluster.old
+        cluster.run("martlet", [member])
+        lease = cluster.shell(member, "etcdctl lease grant 600").split()[1]
+
+        def remaining():
+            return json.loads(cluster.shell(member, f"etcdctl lease timetolive {lease} -w json"))["ttl"]
+        eventually("a part of the time has passed", lambda: remaining() < 590, seconds=60, pause=1)
+        member.stop()
+        assert "saved" in cluster.to_etcd(member, "save")
+        assert "previous files" in cluster.to_etcd(member, "restore")
+        cluster.run("etcd", [member])
+        cluster.shell(member, f"etcdctl lease keep-alive --once {lease}")
+        assert remaining() > 592
+
+
 def test_members_that_cannot_contribute_a_snapshot():
     with SwitchedCluster("plain", size=1) as cluster:
         [member] = cluster.old

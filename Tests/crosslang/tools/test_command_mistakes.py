@@ -53,14 +53,15 @@ def test_empty_arguments(member):
     succeed(member, *limit, "--allow-empty")
     succeed(member, "limit", "remove", "--prefix", "")
 
-    # etcdctl's commands keep their meaning.
     succeed(member, "role", "add", "r")
     assert "covers all keys" in on_terminal(member, "role", "grant-permission", "r", "read", "", "--prefix")
     succeed(member, "put", "k", "1")
-    undo = shlex.split(on_terminal(member, "del", "", "--prefix").splitlines()[-1])
-    succeed(member, *undo[1:], "--yes")
-    done = martletctl(member, "del", "", "--prefix", "--command-timeout=60s")
-    assert (done.stdout, done.stderr) == ("1\n", "")
+    for flag in ("--prefix", "--from-key"):
+        assert "--allow-empty" in martletctl(member, "del", "", flag, check=False).stderr
+    assert "--allow-empty" in subprocess.run([tool("martletctl"), f"--endpoints={member.endpoint}", "txn"], text=True, check=False,
+                                             input='\ndel "" --prefix\n\n\n', capture_output=True).stderr
+    assert succeed(member, "del", "", "--prefix", "--allow-empty").stdout == "1\n"
+    assert "means minutes" in martletctl(member, "setting", "set", "backup-retention", "6m", check=False).stderr
 
 
 def test_every_duration_takes_days():
@@ -100,8 +101,6 @@ def test_passwd_does_not_log_in_as_the_user(tmp_path):
     log = tmp_path / "audit.log"
     with Member("martlet", ["--bcrypt-cost=4", f"--audit-log={log}"]) as member:
         succeed(member, "user", "add", "bob:old")
-        eventually("the feature level", lambda: json.loads(
-            martletctl(member, "status", "-w", "json").stdout)["feature_level"] >= 7)
         enable_authentication(member)
         command = "martletctl user passwd bob --interactive=false --command-timeout=60s"
         assert Operator(member, ROOT).run(command, "new\n").stdout == "Password updated\n"

@@ -40,7 +40,6 @@ def test_the_output_of_etcdctl(store):
     ("app/:\n  zip: 01234\n  country: NO\n  tag: {key: k, value: v}\n",
      {"app/zip": "01234", "app/country": "NO", "app/tag/key": "k", "app/tag/value": "v"}),
     ("header:\n  title: t\n  revision: 3\n", {"header/title": "t", "header/revision": "3"}),
-    # Release 0.6.0 imports these with the same result.
     ('[{"key": "YQ==", "value": "MQ=="}]', {"YQ==": "MQ=="}),
     ('{"count": 1, "header": "h", "kvs": "k", "flags": 0}', {"count": "1", "header": "h", "kvs": "k", "flags": "0"}),
     ('{"a": "{\\"b\\": 1}"} [{"key": "c", "value": "2"}] null', {"a": '{"b": 1}', "c": "2"}),

@@ -81,11 +81,10 @@ def assert_serves_the_key(member: Member) -> None:
 
 
 @pytest.mark.parametrize("command, exists", [("backup restore", False), ("backup restore", True),
-                                             ("snapshot restore", False), ("migrate import", True)])
+                                             ("snapshot restore", False), ("snapshot restore", True)])
 def test_no_member_starts_on_an_unfinished_restore(command, exists, saved, library, tmp_path):
     member = Member("martlet", data_dir=str(tmp_path))
-    source = {"backup restore": f"--from=file://{saved}/backup", "snapshot restore": f"{saved}/snapshot",
-              "migrate import": f"--snapshot={saved}/snapshot"}[command]
+    source = {"backup restore": f"--from=file://{saved}/backup", "snapshot restore": f"{saved}/snapshot"}[command]
     words = [*command.split(), source, *stores.founding(member)]
     (tmp_path / "empty").mkdir()
     setup = [martlet_binary(), "init", f"--data-dir={tmp_path}/data", "--address=127.0.0.1",

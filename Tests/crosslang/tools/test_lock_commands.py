@@ -111,3 +111,60 @@ def test_a_candidate_has_the_given_ttl(member):
             assert "granted with TTL(120s)" in succeed(member, "lease", "timetolive", lease).stdout
         finally:
             process.kill()
+
+
+# Neither the script nor its program reacts to SIGTERM or SIGHUP. Both keep the lock on the file `running` until they end.
+STUBBORN = "trap '' TERM HUP; exec 9> running; flock 9; echo started > log; sleep 600; :"
+
+
+@pytest.mark.parametrize("ending", ["SIGKILL", "SIGSTOP", "killall", "SIGHUP to the group", "loss"])
+def test_a_stubborn_command_ends_with_its_lock(member, tmp_path, ending):
+    # Below nohup, martletctl would inherit that SIGHUP is ignored.
+    words = ["env", "--default-signal=HUP", *command(member, "lock", "job", "--ttl=10", "--", "sh", "-c", STUBBORN)]
+    with subprocess.Popen(words, cwd=tmp_path, start_new_session=True) as process:
+        try:
+            wait_for_lines(tmp_path / "log", "started")
+            if ending == "loss":
+                succeed(member, "del", lock_key(member))
+                assert process.wait(60) == 1
+            elif ending == "killall":
+                subprocess.run(["pkill", "-KILL", "--session", str(process.pid), "--exact", "martletctl"], check=True)
+            elif ending == "SIGHUP to the group":
+                os.killpg(process.pid, signal.SIGHUP)
+            else:
+                process.send_signal(signal.Signals[ending])
+            # The next holder begins when the lease expires. Only a stall of the guard may delay the end beyond that.
+            martletctl(member, "lock", "job", "--", "flock", "--wait=2", str(tmp_path / "running"), "true")
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+
+
+def test_the_end_of_the_command_sends_no_signal_to_its_caller(member):
+    """A process group with a stopped process gets SIGHUP when it becomes an orphan, as that of a service or a cron job is."""
+    script = 'sleep 60 & kill -STOP $!; until grep -q "^State:.T" /proc/$!/status; do :; done; "$@"; grep ^State /proc/$!/status; kill -9 $!'
+    words = ["env", "--default-signal=HUP", "sh", "-c", script, "sh", *command(member, "lock", "job", "--", "sleep", "0.2")]
+    assert "stopped" in subprocess.run(words, start_new_session=True, capture_output=True, text=True, check=True).stdout
+
+
+def test_a_command_is_ended_when_its_lease_is_not_renewed(member, tmp_path):
+    words = command(member, "lock", "job", "--ttl=10", "--", "sh", "-c", "trap 'echo stopping >> log; exit 0' TERM; "
+                    "echo started > log; sleep 600 & wait")
+    with subprocess.Popen(words, cwd=tmp_path, stderr=subprocess.PIPE, text=True) as process:
+        wait_for_lines(tmp_path / "log", "started")
+        member.kill()
+        assert process.wait(60) == 1 and "lease" in process.stderr.read()
+        wait_for_lines(tmp_path / "log", "started", "stopping")
+
+
+def test_a_command_outlasts_the_ttl_of_its_lock(member):
+    martletctl(member, "lock", "job", "--ttl=8", "--", "sleep", "9")
+
+
+@pytest.mark.parametrize("words", [["lock", "job"], ["watch", "key", "--rev=1"]])
+def test_a_command_gets_only_the_descriptors_of_the_caller(member, words):
+    succeed(member, "put", "key", "value")
+    listing = command(member, *words, "--", "sh", "-c", "ls /proc/$$/fd; false")
+    done = subprocess.run(["bash", "-c", 'exec "$@" 7< /dev/null', "-", *listing], capture_output=True, text=True, timeout=60,
+                          check=False)
+    assert [word for word in done.stdout.split() if word.isdigit()] == ["0", "1", "2", "7"]

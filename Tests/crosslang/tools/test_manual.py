@@ -11,9 +11,6 @@ from harness import ROOT, martlet_binary
 pytestmark = pytest.mark.slow
 
 GUIDES = ROOT / "Sources/Guides"
-# The pages and sections that the alert rules of earlier releases name, except for problem codes.
-RELEASED_LINKS = ["alerts.md", "load.md", "troubleshooting.md#disk", "troubleshooting.md#no-leader",
-                  "troubleshooting.md#slow-requests"]
 
 
 def listed(*sections: str) -> list[pathlib.Path]:
@@ -25,15 +22,8 @@ def listed(*sections: str) -> list[pathlib.Path]:
 
 def test_the_index_lists_every_page_once():
     pages = [GUIDES / "index.md", *listed("Basics", "Tasks", "Reference")]
-    assert sorted(pages) == sorted(page for page in GUIDES.glob("*.md") if "This page has moved" not in page.read_text())
+    assert sorted(pages) == sorted(GUIDES.glob("*.md"))
     assert "](Sources/Guides/index.md)" in (ROOT / "README.md").read_text()
-
-
-@pytest.mark.parametrize("link", RELEASED_LINKS)
-def test_a_link_of_an_earlier_release_leads_somewhere(link):
-    page, _, section = link.partition("#")
-    text = (GUIDES / page).read_text().lower().replace(" ", "-")
-    assert not section or f"#-{section}\n" in text
 
 
 def test_a_task_has_commands():

@@ -84,6 +84,18 @@ def test_an_old_lock_key_does_not_come_back(store, form):
     assert store.all() == {"kept": "1"}
 
 
+@pytest.mark.parametrize("is_revoked", [True, False])
+def test_a_session_that_has_ended_since_the_export_does_not_come_back(store, is_revoked):
+    store("put", "session/1", "", "--ttl=1000")
+    lease = f"{lease_of(store, 'session/1'):x}"
+    store("put", f"lock/{lease}", "", f"--lease={lease}")
+    exported = store("export")
+    store(*(["lease", "revoke", lease] if is_revoked else ["del", "l", "--from-key"]))
+    assert "--leased renew" in store.run("import", stdin=exported).stderr and store.all() == {}
+    store("import", "--leased=renew", stdin=exported)
+    assert granted_ttl(store, "session/1") == 1000 and list(store.all()) == ["session/1"]
+
+
 def test_the_output_of_other_commands_is_not_imported(store, tmp_path):
     store("put", "a", "1")
     store("snapshot", "save", "s.db")

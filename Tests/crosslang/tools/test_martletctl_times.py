@@ -10,6 +10,7 @@ import pytest
 from cluster_load import eventually
 from harness import Member
 from member_tools import martletctl, succeed, tool
+from support.releases import member_without_times
 
 pytestmark = pytest.mark.slow
 
@@ -22,16 +23,10 @@ def changes(member, *words):
     return json.loads(out(member, "history", "-w", "json", *words))
 
 
-def wait_for_times(member):
-    """Revisions have times once the member has raised the feature level."""
-    eventually("a time", lambda: out(member, "put", "probe", "") and "time" in changes(member, "probe")[-1])
-
-
 @pytest.fixture(scope="module")
 def shop():
     """A member, and the times of four changes. Each is made by a process of its own, so they differ."""
     with Member("martlet") as member:
-        wait_for_times(member)
         for words in (["put", "shop/a", "1"], ["put", "shop/b", "2"], ["put", "shop/a", "3"],
                       ["del", "--prefix", "shop/"]):
             out(member, *words)
@@ -125,29 +120,23 @@ def test_a_time_before_the_history(shop):
         assert f"--rev {revision} " in errors and "--from" in errors, errors
 
 
-def test_the_last_revision_before_an_upgrade():
-    with Member("martlet", ["--max-feature-level=4"]) as member:
-        for value in "123":
-            out(member, "put", "k", value)
-        member.stop()
-        member.flags.remove("--max-feature-level=4")
-        member.start()
+def test_the_last_revision_without_a_time(tmp_path):
+    with member_without_times(tmp_path) as member:
+        last = json.loads(out(member, "get", "k9", "-w", "json"))["header"]["revision"]
 
         def errors():
-            return martletctl(member, "get", "k", "--at=2001-01-01", check=False).stderr
+            return martletctl(member, "get", "k9", "--at=2001-01-01", check=False).stderr
 
-        eventually("the feature level", lambda: "does not reach back" in errors())
-        assert "--rev 4 " in errors()
-        out(member, "put", "k", "4")
-        assert "--rev 4 " in errors()
-        out(member, "compact", "5")
+        assert "does not reach back" in errors() and f"--rev {last} " in errors()
+        out(member, "put", "k9", "new")
+        assert f"--rev {last} " in errors()
+        out(member, "compact", str(last + 1))
         assert "--rev" not in errors() and "--from" in errors()
-        assert "has been compacted" in martletctl(member, "history", "k", "--at=2001-01-01").stderr
+        assert "has been compacted" in martletctl(member, "history", "k9", "--at=2001-01-01").stderr
 
 
 def test_authors_and_expiry():
     with Member("martlet", ["--bcrypt-cost=4"]) as member:
-        wait_for_times(member)
         for name in ("root", "a b"):
             out(member, "user", "add", f"{name}:secret")
             out(member, "user", "grant-role", name, "root")

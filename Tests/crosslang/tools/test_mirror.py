@@ -1,6 +1,7 @@
-"""`make-mirror` with a destination that delays a write, or has low limits."""
+"""`make-mirror` with a destination that delays a write, has low limits, or has other keys."""
 
 import contextlib
+import json
 import socket
 import subprocess
 import threading
@@ -9,7 +10,8 @@ from collections.abc import Iterator
 import pytest
 from cluster_load import eventually
 from harness import Member
-from member_tools import succeed, tool
+from member_tools import fail, succeed, tool
+from sidecars import proxy
 
 pytestmark = pytest.mark.slow
 
@@ -104,7 +106,8 @@ def test_a_user_who_cannot_read_mirrors_until_an_outcome_is_unknown():
             contextlib.closing(DelayingRelay(destination.port)) as relay:
         confine(destination, "write")
         succeed(source, "put", "app/first", "1")
-        with mirror(source, relay.endpoint, "--dest-user=app:pw", "--command-timeout=10s") as process:
+        fail(source, "add --merge", "make-mirror", destination.endpoint, "--prefix=app/", "--dest-user=app:pw")
+        with mirror(source, relay.endpoint, "--dest-user=app:pw", "--command-timeout=10s", "--merge") as process:
             eventually("the copy", lambda: keys(destination, ROOT) == {"app/first"})
             succeed(source, "put", "app/key", LATE)
             assert process.wait(60) == 1
@@ -129,3 +132,43 @@ def test_a_mirror_continues_when_others_change_the_fence():
                 eventually("the change", lambda value=f"app/key\n{number}\n":
                            succeed(destination, "get", "app/key").stdout == value)
                 succeed(destination, *change)
+
+
+def test_a_new_run_leaves_no_deleted_key_unless_it_merges(tmp_path):
+    def names(prefix: str, numbers) -> set[str]:
+        return {f"{prefix}{number:04}" for number in numbers}
+
+    with Member("martlet") as source, Member("martlet") as destination:
+        # Several pages on both sides, with deleted keys at the start, across a page's end, and at the end.
+        kept = [*range(1, 400), *range(700, 1499)]
+        others = {"other", f"copy/{FENCE}"}
+        for member, content in ((source, names("app/", kept)), (destination, names("copy/", range(1500)) | others)):
+            (tmp_path / "keys.json").write_text(json.dumps([{"key": key, "value": "v"} for key in content]))
+            succeed(member, "import", str(tmp_path / "keys.json"))
+        succeed(source, "put", "app/new", "v")
+        before = keys(destination)
+
+        fail(source, '302 keys that the source lacks, such as "copy/0000"',
+             "make-mirror", destination.endpoint, "--prefix=app/", "--dest-prefix=copy/")
+        fail(source, "would empty the destination", "make-mirror", destination.endpoint, "--prefix=typo/", "--dest-prefix=copy/",
+             "--delete")
+        fail(source, "is in the future", "make-mirror", destination.endpoint, "--rev=99999")
+        assert keys(destination) == before
+        with mirror(source, destination.endpoint, "--dest-prefix=copy/", "--merge"):
+            eventually("the merged copy", lambda: keys(destination) == before | {"copy/new"})
+        with mirror(source, destination.endpoint, "--dest-prefix=copy/", "--delete"):
+            eventually("the exact copy", lambda: keys(destination) == names("copy/", kept) | {"copy/new"} | others)
+        succeed(source, "put", "app/last", "v")
+        with mirror(source, destination.endpoint, "--dest-prefix=copy/"):
+            eventually("a run without surplus keys", lambda: "copy/last" in keys(destination))
+
+
+def test_a_mirror_does_not_overlap_its_source():
+    with Member("martlet") as source:
+        succeed(source, "put", "app/key", "v")
+        for flags in ([], ["--dest-prefix=app/copy/", "--merge"], ["--no-dest-prefix", "--delete"], ["--rev=1"]):
+            fail(source, "overlaps the source", "make-mirror", source.endpoint, "--prefix=app/", *flags)
+        assert keys(source) == {"app/key"}
+        # The same cluster and prefix, but other keys.
+        with proxy(source.endpoint, flags=["--namespace=other/"]) as sidecar, mirror(source, sidecar.endpoint):
+            eventually("the copy", lambda: keys(source) == {"app/key", "other/app/key"})

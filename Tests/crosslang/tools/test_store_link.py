@@ -1,17 +1,15 @@
 """`member/snap/db` links to the store: scripts find the data, their copies hold it, and etcd does not start on it."""
 
-import os
 import shutil
 import subprocess
 
 import pytest
 import stores
-from cluster_load import eventually
-from harness import START_SECONDS, Member, etcd_program, etcdctl
-from member_tools import wait_for_log
+from harness import ROOT, START_SECONDS, Member, etcd_program, etcdctl
+from member_tools import tool, wait_for_log
+from support import failing_calls
+from support.archives import extract
 from support.etcd_recovery import data_of
-from support.hung_disk import HungDisk, build_library
-from support.settings import make_key
 from support.status import Operator
 from support.unlinted import refusal
 
@@ -63,6 +61,26 @@ def test_scripts_find_data_and_etcd_does_not_start(is_taken_over, release, tmp_p
     assert link(member).read_bytes() == store
     with member:
         assert value(member) == "current"
+
+
+@pytest.mark.etcd
+@pytest.mark.parametrize("release", ["3.4", "3.5"])
+def test_etcd_does_not_start_on_a_share_without_links(release, tmp_path):
+    with Member("etcd", QUICK, str(tmp_path), release=release) as etcd:
+        etcdctl(etcd, "put", "k", "stale")
+        etcd.stop()
+    member = failing_calls.apply(Member("martlet", data_dir=str(tmp_path)), NO_LINKS=1)
+    for words in (["take-over"], ["revert"], ["take-over"]):
+        subprocess.run([*failing_calls.words(NO_LINKS=1), tool("martletutl"), "migrate", *words, f"--data-dir={data_of(member)}"],
+                       check=True, capture_output=True)
+    for _ in range(2):
+        with member:
+            etcdctl(member, "put", "k", "current")
+            assert member.stop() == 0
+        done = subprocess.run(etcd.command(), capture_output=True, text=True, timeout=START_SECONDS, check=False)
+        assert done.returncode != 0 and "is a directory" in done.stderr, done
+    with Member("martlet", data_dir=str(tmp_path)) as moved:
+        assert value(moved) == "current" and is_linked(moved)
 
 
 @pytest.mark.etcd
@@ -120,7 +138,7 @@ def test_an_older_copy_of_the_folder_is_not_ignored(tmp_path):
 @pytest.mark.parametrize("change", [
     "rm -r snap",
     "rm -r db",
-    # The link of release 0.4.0.
+    # A symbolic link, as where no hard link was possible.
     "rm LINKED-* && ln -sf ../db/store.mdb snap/new && mv snap/new snap/db",
     # A crash between a defragmentation and the change of the link.
     "cp db/store.mdb db/new && mv db/new db/store.mdb && truncate --size=8192 snap/db",
@@ -149,53 +167,18 @@ def test_a_copy_of_only_etcds_directories_is_refused(etcd, tmp_path):
         assert "is incomplete" in refusal(Member("martlet", data_dir=str(tmp_path / "copy")))
 
 
-def test_an_encrypted_member_reports_the_copy_that_an_earlier_release_kept(tmp_path):
+def test_an_encrypted_member_reports_a_plain_copy_of_its_store(tmp_path):
     run(stopped_member(tmp_path), "cp snap/db snap/db.copy")
     (tmp_path / "key").write_text("5a" * 32)
     with Member("martlet", [f"--encryption-key-file={tmp_path}/key"], str(tmp_path)) as member:
         assert "db.copy" in str(Operator(member).wait_for_problem("that are not encrypted"))
 
 
-@pytest.mark.release("0.4.0")
-def test_the_symbolic_link_of_the_last_release_stays_until_the_level_rises(tmp_path):
+@pytest.mark.parametrize("archive", ["ed468cf7/member-clean", "2b4167a6/member-clean"])
+def test_an_old_directory_without_a_hard_link_gets_one(archive, tmp_path):
+    extract(ROOT / f"Tests/released/{archive}.tar.gz", tmp_path)
+    (tmp_path / "clean-dir").rename(tmp_path / "data")
     member = Member("martlet", [], str(tmp_path))
-    member.command = lambda: [f"{os.environ['MARTLET_0_4_0_BIN_DIR']}/martlet", *Member.command(member)[1:]]
+    assert link(member).is_symlink() or not link(member).exists()
     with member:
-        wait_for_log(member, "converted the store")
-        etcdctl(member, "put", "k", "current")
-        assert member.stop() == 0
-        del member.command
-        member.flags = ["--max-feature-level=7"]
-        assert member.start().stop() == 0 and link(member).is_symlink()
-        member.flags = []
-        member.start()
-        eventually("the hard link", lambda: is_linked(member))
-        assert value(member) == "current"
-
-
-def test_a_directory_that_an_earlier_release_may_open_has_no_link(tmp_path):
-    member = stopped_member(tmp_path, "--max-feature-level=6")
-    assert not link(member).parent.exists()
-    member.flags = []
-    with member:
-        eventually("the link", link(member).is_file)
-
-
-def test_a_store_that_is_encrypted_while_its_first_link_is_created(tmp_path):
-    with Member("martlet", ["--max-feature-level=6"]) as member, HungDisk(member, build_library(tmp_path)) as disk:
-        member.stop()
-        member.flags = [make_key(tmp_path / "key")]
-        store = data_of(member) / "member/db/store.mdb"
-        plain = store.stat().st_ino
-        conversion = ("rename", "martlet-convert", "/data/member/db/store.mdb")
-        first_link = ("rename", "martlet-log", "/data/member/snap/db")
-        disk.wanted = lambda site: site in (conversion, first_link)
-        member.start(wait=False)
-        calls = dict(disk.hanging.get(timeout=START_SECONDS) for _ in range(2))
-        disk.seen.remove(conversion)
-        calls[conversion].close()
-        eventually("the encrypted store", lambda: store.stat().st_ino != plain)
-        calls[first_link].close()
-        # The conversion for the new feature level would correct the link.
-        with disk.hanging.get(timeout=START_SECONDS)[1]:
-            assert is_linked(member)
+        assert is_linked(member)

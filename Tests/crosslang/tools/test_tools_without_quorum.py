@@ -76,12 +76,19 @@ def test_status_does_without_a_password_login(survivor):
     wait_until(lambda: run("status").stdout.startswith("No quorum: m1 cannot reach m2;"), "no verdict")
 
 
-def test_a_stale_snapshot_is_saved_with_warnings(survivor, tmp_path):
+def test_a_stale_snapshot_replaces_no_file_unless_that_is_allowed(survivor, tmp_path):
     assert (survivor.before["save"].returncode, survivor.before["save"].stderr) == (0, "")
     assert "may be stale" not in survivor.before["log"]
-    done = ctl(*survivor.root, "snapshot", "save", str(tmp_path / "s.db"))
+    nightly, aside = tmp_path / "nightly.db", tmp_path / "nightly.db.stale"
+    nightly.write_text("newer")
+    done = ctl(*survivor.root, "snapshot", "save", str(nightly))
+    assert done.returncode == 1 and f"saved at {aside} instead" in done.stderr and not done.stdout, done
+    assert nightly.read_text() == "newer" and set(tmp_path.iterdir()) == {nightly, aside}
+    assert ctl("snapshot", "status", str(aside)).returncode == 0
+
+    done = ctl(*survivor.root, "snapshot", "save", str(nightly), "--allow-stale")
     assert done.returncode == 0 and "the snapshot may be stale" in done.stderr, done
-    assert (tmp_path / "s.db").stat().st_size > 0
+    assert ctl("snapshot", "status", str(nightly)).returncode == 0
     wait_until(lambda: "may be stale" in pathlib.Path(survivor.log_path).read_text(), "no warning")
 
 

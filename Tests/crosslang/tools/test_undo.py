@@ -22,6 +22,7 @@ import sidecars
 from cluster_load import eventually
 from harness import Member
 from member_tools import tool
+from support.releases import member_without_times
 from support.unlinted import SECONDS_MAX, Store
 
 pytestmark = pytest.mark.slow
@@ -59,7 +60,7 @@ class PatientStore(Store):
 @pytest.fixture
 def store(member, tmp_path):
     store = PatientStore(member, tmp_path)
-    store("del", "", "--prefix")
+    store("del", "", "--prefix", "--allow-empty")
     return store
 
 
@@ -222,13 +223,24 @@ def test_keys_of_running_clients_are_left_alone(store):
     assert store.all() == {"h/leader": "holder", "h/lock": "holder", "h/own": "good"}
 
 
-def test_a_leased_key_below_the_feature_level_of_times(tmp_path):
-    with own_store(tmp_path, "--max-feature-level=1") as store:
-        store("put", "l/a", "v", f"--lease={store.grant()}")
-        revision = store.revision()
-        store("del", "l/a")
-        store("undo", "l/", f"--rev={revision}", "--yes")
-        assert store.all() == {"l/a": "v"}
+def test_a_released_lock_stays_released(store):
+    lease = store.grant()
+    for key in (f"c/lock/{int(lease, 16):x}", "c/service"):
+        store("put", key, "v", f"--lease={lease}")
+    revision = store.revision()
+    store("del", "c/", "--prefix")
+    result = store.json("undo", "c/", f"--rev={revision}", "--yes")
+    assert [change.get("reason") for change in result["changes"]] == ["contender", None]
+    assert store.all() == {"c/service": "v"}
+
+
+def test_a_leased_key_at_a_revision_without_a_time(tmp_path):
+    with member_without_times(tmp_path) as member:
+        store = PatientStore(member, tmp_path)
+        revision, before = store.revision(), store.all("leased")
+        store("del", "leased")
+        store("undo", "leased", f"--rev={revision}", "--yes")
+        assert store.all("leased") == before != {}
 
 
 def test_a_time(store):
@@ -273,7 +285,7 @@ def test_names_and_values_cannot_control_the_terminal(store):
 @MARTLET_ONLY
 def test_a_short_prefix_leaves_v2_keys_alone(store):
     revision = store.fill({"A": "1", "_etcd/v2//old": "1", "_etcd/v20": "1", "z": "1"})
-    store("del", "", "--prefix")
+    store("del", "", "--prefix", "--allow-empty")
     store.fill({"_etcd/v2.import": "finished", "_etcd/v2//new": "1"})
     done = store.run("undo", "", "--allow-empty", f"--rev={revision}", "--yes")
     assert done.returncode == 0 and "v2 API are not included" in done.stderr
@@ -384,8 +396,8 @@ def test_it_continues_after_an_interrupt(tmp_path):
 def saved_values(tmp_path_factory, monkeypatch):
     """Lists the files in which undos keep their values."""
     directory = tmp_path_factory.mktemp("temporary")
-    monkeypatch.setenv("TMPDIR", str(directory))
-    return lambda: list(directory.glob("martletctl-undo-*"))
+    monkeypatch.setenv("XDG_STATE_HOME", str(directory))
+    return lambda: list(directory.glob("martlet/undo-*"))
 
 
 @pytest.mark.exhaustive
@@ -410,8 +422,8 @@ def test_a_killed_undo_survives_the_compaction_of_its_revision(tmp_path, saved_v
         store("--user=root:pw", "auth", "disable")
         assert store.all() != pairs
         store("compaction", str(store.revision()))
-        store("import", *map(str, saved_values()))
-        assert store.all() == pairs
+        store("undo", "n/", f"--rev={revision}", "--yes")
+        assert store.all() == pairs and saved_values() == []
 
 
 def test_it_warns_if_it_cannot_save_the_values(tmp_path, monkeypatch):
@@ -419,24 +431,31 @@ def test_it_warns_if_it_cannot_save_the_values(tmp_path, monkeypatch):
     with own_store(tmp_path) as store:
         revision = store.fill(pairs)
         store("del", "n/", "--prefix")
-        monkeypatch.setenv("TMPDIR", str(tmp_path / "missing"))
+        monkeypatch.setenv("XDG_STATE_HOME", "/dev/null/state")
         done = subprocess.run(store.command("undo", "n/", f"--rev={revision}", "--yes"), capture_output=True, text=True, check=True)
         assert "may not be repeatable" in done.stderr and store.all() == pairs
 
 
-def test_a_failed_undo_survives_the_compaction_of_its_revision(tmp_path):
+def test_a_failed_undo_survives_the_compaction_of_its_revision(tmp_path, saved_values):
     pairs = {f"n/{number:03}": f"value {number}" for number in range(300)}
     with own_store(tmp_path) as store:
+        live, ended = store.grant(), store.grant()
+        store("put", "n/live", "v", f"--lease={live}")
+        store("put", "n/ended", "v", f"--lease={ended}")
         revision = store.fill(pairs)
         store("del", "n/", "--prefix")
         store("limit", "set", "--prefix=n/", "--keys=200")
-        done = store.run("undo", "n/", f"--rev={revision}", "--yes")
-        saved = pathlib.Path(re.search(r"`martletctl import (\S+)`", done.stderr)[1])
-        assert saved.stat().st_mode & 0o777 == 0o600
-        store("limit", "set", "--prefix=n/", "--keys=300")
+        undo = ["undo", "n/", f"--rev={revision}", "--yes"]
+        assert f"again with --rev {revision}" in store.run(*undo).stderr
+        assert [path.stat().st_mode & 0o777 for path in saved_values()] == [0o600]
         store("compaction", str(store.revision()))
-        store("import", str(saved))
-        assert store.all() == pairs
+        assert store.run(*undo).returncode == 1 and "compacted" in store.refused("undo", "n/1", *undo[2:])
+        store("limit", "set", "--prefix=n/", "--keys=400")
+        store("put", "n/299", "newer")
+        store("lease", "revoke", ended)
+        assert "skipped 2" in store(*undo)
+        assert store.all() == pairs | {"n/299": "newer", "n/live": "v"} and saved_values() == []
+        assert "n/live" in store("lease", "timetolive", live, "--keys")
 
 
 def test_a_user_with_permission_only_for_the_prefix(tmp_path):

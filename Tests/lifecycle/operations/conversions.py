@@ -42,7 +42,7 @@ def finish_adoption(world: Fleet, rng: Random) -> None:
     if world.standby:
         checks.settle(world)
         world.linger(4)
-        world.do(f"martletctl standby promote --yes{login}", world.standby, done="was promoted")
+        world.do(f"martletctl standby promote --yes --allow-running-primary{login}", world.standby, done="was promoted")
         world.remove_standby()
 
 

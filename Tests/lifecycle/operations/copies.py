@@ -168,7 +168,7 @@ def detach_copy(world: Fleet, rng: Random) -> None:
     copy.shell("mv data copied; rm -rf .config" + "; mv wal copied-wal" * bool(copy.log_flag))
     source = "--from copied" + " --from-wal-dir copied-wal" * bool(copy.log_flag)
     world.install(copy, *["init", "--keep-data"] * world.shape.is_managed)
-    world.do(f"martletutl detach {source} --data-dir data{world.key_flag}{copy.log_flag}", copy,
+    world.do(f"martletutl detach {source} --keep-revision --data-dir data{world.key_flag}{copy.log_flag}", copy,
              done="not empty|exists", has_quorum=False)
     copy.server.start()
     world.do("martletctl del --prefix load/", copy)

@@ -82,8 +82,7 @@ def restore_snapshot(world: Fleet, rng: Random) -> None:
     with world.ledger.lock:
         revision = checks.read(world.endpoint(source)).header.revision
         world.ctl(f"--endpoints {world.url(source)} snapshot save {file}")
-        _restore(world, rng, f"martletutl snapshot restore {file} --bump-revision 1000000000"
-                             " --mark-compacted", revision)
+        _restore(world, rng, f"martletutl snapshot restore {file}", revision)
 
 
 @Operation("martletutl recover", when=lambda s: s.voters > 1, before_upgrade=False,
@@ -106,4 +105,5 @@ def recover_quorum(world: Fleet, rng: Random) -> None:
         survivor.server.start()
         world.voters, world.is_standby_outdated = [survivor], True
         world.ledger.accept_loss_after(world.ledger.secured)
+        world.ledger.retained = world.ledger.write()
     abandoned.boot(world, returning)

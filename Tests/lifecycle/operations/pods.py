@@ -109,7 +109,7 @@ def recover_pods(world: Installation, rng: Random) -> None:
         world.stop(lost, force=True)
     world.ledger.accept_loss_after(world.ledger.secured)
     world.recover("pod-")
-    world.ledger.write()
+    world.ledger.retained = world.ledger.write()
     world.start(lost)
 
 

@@ -87,7 +87,7 @@ class Deployment(ManagedCluster):
         # A restart would hide a leak, so the survivors run from the beginning to the end.
         self.voters, self.survivors, self.restartable = [a, b, c], [a, r], [b, c]
         for name, value in {**SETTINGS, "backup-url": self.backup.as_uri()}.items():
-            self.eventually("setting", "set", name, value)
+            self.eventually("setting", "set", name, value, *["--force"] * (name == "backup-retention"))
         credentials.add_user(self, "app")
         self.ctl("user", "add", f"v2:{PASSWORD}")
         self.ctl("user", "grant-role", "v2", "root")

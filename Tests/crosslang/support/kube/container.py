@@ -15,7 +15,7 @@ from support.artifacts import output
 from support.containers import SYSTEM_MOUNTS
 from support.kube.objects import Objects
 
-# Every other name stands for the image `martlet`. With the tag 0.4.0, it has the server of that release.
+# Every other name stands for the image `martlet`.
 ETCD_IMAGE = "etcd:3.5"
 PROGRAMS = "/usr/local/bin"
 IMAGE_VARIABLES = {"PATH": PROGRAMS, "ETCD_DATA_DIR": "/var/lib/martlet/data",
@@ -65,8 +65,6 @@ class Container:
         security = pod["spec"]["securityContext"] | spec.get("securityContext", {})
         programs = ETCD_FOLDERS["3.5"] if spec["image"] == ETCD_IMAGE else os.path.dirname(martlet_binary())
         image = [(PROGRAMS, programs, True), *((each, each, True) for each in library_folders())]
-        if spec["image"].endswith(":0.4.0"):
-            image.append((f"{PROGRAMS}/martlet", f"{os.environ['MARTLET_0_4_0_BIN_DIR']}/martlet", True))
         binds = [{"destination": place, "type": "bind", "source": os.path.realpath(source),
                   "options": ["bind", "ro" if is_read_only else "rw"]}
                  for place, source, is_read_only in image + mounts]

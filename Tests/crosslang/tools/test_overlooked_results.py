@@ -1,0 +1,31 @@
+"""Results that a script or an operator must not overlook."""
+
+import subprocess
+
+import pytest
+from harness import Member, martletctl_binary
+from member_tools import succeed
+
+pytestmark = pytest.mark.slow
+
+
+def test_a_transaction_that_does_nothing_fails(tmp_path):
+    (tmp_path / "etcdctl").symlink_to(martletctl_binary())
+    with Member("martlet") as member:
+        def status(program, text: str) -> int:
+            words = [program, f"--endpoints={member.endpoint}", "txn"]
+            return subprocess.run(words, input=text, text=True, capture_output=True, check=False).returncode
+
+        claim = 'create("k") = "0"\n\nput k mine\n\n'
+        assert [status(martletctl_binary(), claim + "\n") for _ in range(2)] == [0, 1]
+        assert status(martletctl_binary(), claim + "get k\n\n") == 0
+        assert status(tmp_path / "etcdctl", claim + "\n") == 0
+
+
+def test_usage_names_the_prefix_whose_deleted_keys_fill_the_store():
+    with Member("martlet") as member:
+        succeed(member, "put", "config/a", "v")
+        for number in range(20):
+            succeed(member, "put", f"jobs/{number}", "x" * 100_000)
+        succeed(member, "del", "jobs/", "--prefix")
+        assert "largest history is that of" in (errors := succeed(member, "usage").stderr) and "jobs/" in errors
