@@ -31,20 +31,29 @@ final class AuditInterceptor: AdmittingInterceptor {
 
   var needsResponses: Bool { true }
 
-  /// Notes the keys that the revocation of a lease is about to delete.
+  /// An administrator can always log in and change the log's settings.
   func admit(_ request: ClientRequest) -> RPCStatus? {
+    if log.isOverloaded, request.kind != .administrative, request.kind != .login, isAudited(request)
+    {
+      return RPCStatus(.resourceExhausted, .tooManyRequests)
+    }
+    noteLeaseKeys(request)
+    return nil
+  }
+
+  /// Notes the keys that the revocation of a lease is about to delete.
+  private func noteLeaseKeys(_ request: ClientRequest) {
     guard request.kind == .delete, request.rangeCount == 0, request.attributeCount == 1,
       case .id(let id) = request.attribute(at: 0).value
-    else { return nil }
+    else { return }
     let lease = LeaseID(Int64(bitPattern: id))
-    guard let count = leases.times(of: lease, now: 0)?.keyCount else { return nil }
+    guard let count = leases.times(of: lease, now: 0)?.keyCount else { return }
     request.addAttribute("lease_keys", .number(Int64(count)))
-    guard count <= Self.leaseKeysMax else { return nil }
+    guard count <= Self.leaseKeysMax else { return }
     _ = leases.forEachKey(of: lease) { key in
       request.addRange(key, UnsafeRawBufferPointer(start: nil, count: 0), .delete)
       return true
     }
-    return nil
   }
 
   /// A client can keep a stream open for as long as it likes.
@@ -88,7 +97,9 @@ final class AuditInterceptor: AdmittingInterceptor {
   }
 
   private func write(_ request: ClientRequest) {
-    log.append(formatter.format(request, time: SystemTime.wallNanoseconds))
+    let time: Int64 = SystemTime.wallNanoseconds
+    guard !log.offer(formatter.format(request, time: time)) else { return }
+    log.append(formatter.format(request, time: time, isAbridged: true))
   }
 
   private func writeThrottled(

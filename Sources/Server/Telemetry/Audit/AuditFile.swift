@@ -54,8 +54,12 @@ struct AuditFile {
     return nil
   }
 
-  /// Returns nil, or the reason for a failure and the number of lines that were not written.
-  mutating func write(_ lines: UnsafeRawBufferPointer) -> (reason: String, lostLines: Int)? {
+  /// Returns nil, or the reason for a failure and the number of lines that were not written. Calls `willWrite` before each
+  /// part.
+  mutating func write(
+    _ lines: UnsafeRawBufferPointer,
+    willWrite: () -> Void = {}
+  ) -> (reason: String, lostLines: Int)? {
     var start = 0
     while start < lines.count {
       let limit = min(start + Self.chunkBytesMax, lines.count)
@@ -63,6 +67,7 @@ struct AuditFile {
         lines[start..<limit].lastIndex(of: Self.newline)
         ?? lines[limit...].firstIndex(of: Self.newline)
       let end = last.map { $0 + 1 } ?? lines.count
+      willWrite()
       if let (reason, written) = writeChunk(UnsafeRawBufferPointer(rebasing: lines[start..<end])) {
         let lost = lines[(start + written)...]
         failedLineBytes = lost.prefix { $0 != Self.newline }.count

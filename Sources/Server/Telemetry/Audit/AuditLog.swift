@@ -8,7 +8,8 @@ import MartletThreads
 import Synchronization
 
 /// The audit log of a member. Callers append lines to a bounded buffer, which a thread of its own writes at intervals, so
-/// no caller ever waits for the disk. Lines that cannot be buffered or written are counted. Thread-safe.
+/// no caller ever waits for the disk. Load loses no line: at half of the buffer new requests are rejected, and the last
+/// quarter is for abridged lines of those in flight. Lines that a failed or hung disk loses are counted. Thread-safe.
 package final class AuditLog: Sendable {
   /// Failed requests whose lines are rate-limited, because any client can cause them at will.
   package enum Throttle: Int, Sendable, CaseIterable {
@@ -42,12 +43,18 @@ package final class AuditLog: Sendable {
   private static let summaryIntervalNanoseconds: UInt64 = 1_000_000_000
   /// How long a stop waits for the remaining lines.
   private static let stopTimeout = Duration.seconds(5)
+  /// A write that takes longer is hung, and no longer a reason to reject requests.
+  private static let writeNanosecondsMax: UInt64 = 5_000_000_000
 
   package let settings: AuditSettings
   private let bufferBytesMax: Int
   private let logger: Logger
   private let state: Mutex<State>
   private let stopped = OneShot<Bool>()
+  /// Whether the buffer is more than half full. It changes only under the lock of `state`.
+  private let hasBacklog = Atomic<Bool>(false)
+  /// When the thread began its latest write, in nanoseconds of the monotonic clock.
+  private let lastWrite = Atomic<UInt64>(SystemTime.monotonicNanoseconds)
   /// By `Throttle`.
   private let limiters: [LogRateLimiter] = [
     LogRateLimiter(burst: 1000, perSecond: 100), LogRateLimiter(burst: 100, perSecond: 10),
@@ -114,14 +121,32 @@ package final class AuditLog: Sendable {
     return false
   }
 
-  /// Appends one line, which includes its newline.
+  /// Whether lines arrive faster than a working disk takes them, so that audited requests must be rejected.
+  package var isOverloaded: Bool {
+    hasBacklog.load(ordering: .relaxed)
+      && SystemTime.monotonicNanoseconds
+        < lastWrite.load(ordering: .relaxed) + Self.writeNanosecondsMax
+  }
+
+  /// Appends one line of any length, which includes its newline. Returns false if only an abridged one may fit.
+  package func offer(_ line: UnsafeRawBufferPointer) -> Bool {
+    append(line, upTo: bufferBytesMax / 4 * 3)
+  }
+
+  /// Appends one abridged line, which includes its newline.
   package func append(_ line: UnsafeRawBufferPointer) {
-    let fits: Bool = state.withLock { state in
-      guard state.lines.count + line.count <= bufferBytesMax else { return false }
+    guard !append(line, upTo: bufferBytesMax) else { return }
+    noteLost(1, "the buffer is full because writes are too slow")
+  }
+
+  private func append(_ line: UnsafeRawBufferPointer, upTo bytesMax: Int) -> Bool {
+    state.withLock { state in
+      let bytes: Int = state.lines.count + line.count
+      if bytes > bufferBytesMax / 2 { hasBacklog.store(true, ordering: .relaxed) }
+      guard bytes <= bytesMax else { return false }
       state.lines.append(line)
       return true
     }
-    if !fits { noteLost(1, "the buffer is full because writes are too slow") }
   }
 
   /// Appends a marker line that says whose change of a setting ends this log. The line of that request may come too late.
@@ -164,6 +189,7 @@ extension AuditLog {
       reportLoss(to: &file, isLast: false)
       state.withLock { state in
         swap(&state.lines, &batch)
+        hasBacklog.store(false, ordering: .relaxed)
         isLast = state.isStopping
       }
       let now = SystemTime.monotonicNanoseconds
@@ -171,7 +197,11 @@ extension AuditLog {
         appendSummaries(to: &batch)
         nextSummary = now + Self.summaryIntervalNanoseconds
       }
-      if let (reason, lostLines) = file.write(batch.bytes) { noteLost(lostLines, reason) }
+      lastWrite.store(now, ordering: .relaxed)
+      let failure: (reason: String, lostLines: Int)? = file.write(batch.bytes) {
+        lastWrite.store(SystemTime.monotonicNanoseconds, ordering: .relaxed)
+      }
+      if let failure { noteLost(failure.lostLines, failure.reason) }
       noteRotation(failure: file.checkRotation())
       if exchange(&file.wasRecreated, with: false) {
         logger.warning(
