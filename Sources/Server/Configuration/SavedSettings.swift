@@ -226,7 +226,8 @@ package struct SavedSettings: Hashable, Sendable {
       stage: stage,
       tokenID: UInt64(value(of: SetupFlags.invitedID.name), radix: 16),
       clientURLs: addresses.map { $0.url(defaultPort: clientPort) },
-      clientListener: listener(for: addresses, port: clientPort)
+      clientListeners: FormerListeners(values).clientURLs(for: addresses, port: clientPort)
+        ?? listener(for: addresses, port: clientPort)
     )
   }
 
@@ -271,7 +272,7 @@ package struct SavedSettings: Hashable, Sendable {
     return "https://\(needsIPv6 ? "[::]" : "0.0.0.0"):\(port)"
   }
 
-  private func port(_ flag: String) throws(ConfigurationError) -> Int {
+  func port(_ flag: String) throws(ConfigurationError) -> Int {
     let text = value(of: flag)
     guard let port = UInt16(text), port > 0 else {
       throw .usage("--\(flag): expected a port from 1 to 65535, found \(text.debugDescription).")

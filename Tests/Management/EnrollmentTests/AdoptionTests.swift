@@ -82,6 +82,36 @@ struct AdoptionTests {
     #expect(try next.adopting(old) == next)
   }
 
+  /// The member's addresses, its old listeners and advertised client URL, and its new listeners for clients and peers.
+  @Test(arguments: [
+    ["10.0.0.1", "10.0.0.1", "10.0.0.1", "10.0.0.1", "10.0.0.1", "10.0.0.1"],
+    ["10.0.0.1", "10.0.0.1,localhost", "10.0.0.1", "10.0.0.1", "10.0.0.1,127.0.0.1", "10.0.0.1"],
+    // Its own address is advertised to clients too.
+    ["10.0.0.1,10.1.0.1", "10.1.0.1", "10.0.0.1", "10.1.0.1", "10.0.0.1,10.1.0.1", "10.0.0.1"],
+    ["10.0.0.1,gate", "10.0.0.1", "10.0.0.1", "gate", "10.0.0.1", "10.0.0.1"],
+    // A single member must be able to get peers.
+    ["10.0.0.1", "10.0.0.1", "localhost", "10.0.0.1", "10.0.0.1", "10.0.0.1,127.0.0.1"],
+    ["10.0.0.1", "0.0.0.0", "10.0.0.1", "10.0.0.1", "", "10.0.0.1"],
+    // The operator has asked for a new address.
+    ["10.0.0.1,new", "10.0.0.1", "10.0.0.1", "10.0.0.1", "", "10.0.0.1"],
+  ])
+  func finishingOpensNoFurtherInterface(hosts: [String]) throws {
+    func urls(_ hosts: String, _ scheme: String, _ port: Int) -> [String] {
+      hosts.split(separator: ",").map { "\(scheme)://\($0):\(port)" }
+    }
+    let old: [String: String] = [
+      "address": hosts[0],
+      "listen-client-urls": urls(hosts[1], "http", 2379).joined(separator: ","),
+      "listen-peer-urls": urls(hosts[2], "http", 2380).joined(separator: ","),
+      "advertise-client-urls": "http://\(hosts[3]):2379",
+    ]
+    let next: [String: String] = try settings(.finishing, old).adopting([:]).values
+    let found: [[String]] = ["listen-client-urls", "listen-peer-urls"].map {
+      next[$0, default: ""].split(separator: ",").map { String($0) }.sorted()
+    }
+    #expect(found == [urls(hosts[4], "https", 2379), urls(hosts[5], "https", 2380)])
+  }
+
   @Test func aForwardedPeerPortKeepsItsListener() throws {
     let next = try settings(.finishing, ["listen-peer-urls": "http://[::]:7001"]).adopting([:])
     #expect(next.values["listen-peer-urls"] == "https://[::]:7001")

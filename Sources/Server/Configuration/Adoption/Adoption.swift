@@ -22,8 +22,8 @@ package struct Adoption: Hashable, Sendable {
   /// The URLs for clients with managed certificates. They are not advertised while the old access remains, because old
   /// clients that follow the member list could not use them.
   package var clientURLs: [String]
-  /// Where to listen for those clients, unless they share the port of the old ones.
-  var clientListener: String
+  /// The comma-separated URLs to listen on for those clients, unless they share the port of the old ones.
+  var clientListeners: String
 }
 
 extension ManagedSettings {

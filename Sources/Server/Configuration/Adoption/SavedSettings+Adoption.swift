@@ -7,10 +7,12 @@ extension SavedSettings {
   /// These describe the old access, or the bootstrap.
   private static let replaced: Set<String> = SetupFlags.derived.union([
     "listen-client-urls", "listen-client-http-urls", "listen-peer-urls", "client-cert-file",
-    "client-key-file", "client-crl-file", "client-cert-allowed-hostname", "peer-crl-file",
+    "client-key-file", "client-cert-allowed-hostname",
     "peer-cert-allowed-cn", "peer-cert-allowed-hostname", "peer-skip-client-san-verification",
     "experimental-peer-skip-client-san-verification", "self-signed-cert-validity",
   ])
+  /// Those of the old authorities are not saved. A managed member applies any list that it is given.
+  private static let revocationLists: Set<String> = ["client-crl-file", "peer-crl-file"]
 
   /// Nil unless the member comes from `martlet adopt`.
   package var adoptionStage: Adoption.Stage? {
@@ -41,13 +43,19 @@ extension SavedSettings {
       next.values[flag] = String(text.map { $0.isNewline ? " " : $0 })
     }
     next.values["name"] = name
-    if stage == .finishing { next.endOldAccess() }
+    if stage == .finishing { try next.endOldAccess() }
     return next
   }
 
-  private mutating func endOldAccess() {
+  private mutating func endOldAccess() throws(ConfigurationError) {
     let listeners: [ServerURL] = (try? ServerURL.list(values["listen-peer-urls"] ?? "")) ?? []
-    values = values.filter { !Self.isReplacedByAdoption($0.key) }
+    let former = FormerListeners(values)
+    let addresses: [MemberAddress] = try addresses()
+    values = values.filter {
+      !Self.isReplacedByAdoption($0.key) && !Self.revocationLists.contains($0.key)
+    }
+    values["listen-client-urls"] = former.clientURLs(for: addresses, port: try port("client-port"))
+    values["listen-peer-urls"] = former.peerURLs(for: addresses[0], port: try port("peer-port"))
     // The peer port is forwarded to another one.
     if !listeners.isEmpty, !listeners.contains(where: { "\($0.port)" == values["peer-port"] }) {
       values["listen-peer-urls"] = listeners.compactMap(\.withTLS?.description).joined(

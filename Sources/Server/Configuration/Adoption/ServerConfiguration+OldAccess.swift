@@ -31,8 +31,8 @@ extension ServerConfiguration {
     _ adoption: Adoption,
     beside old: ResolvedConfiguration
   ) throws(ConfigurationError) -> [ServerURL] {
-    guard let own = try? ServerURL(adoption.clientListener) else {
-      throw .invalid("cannot listen on \(adoption.clientListener).")
+    guard let urls = try? ServerURL.list(adoption.clientListeners), let own = urls.first else {
+      throw .invalid("cannot listen on \(adoption.clientListeners).")
     }
     let sharing: [ServerURL] = old.clientListeners.filter { $0.port == own.port }
     let others: [ServerURL] = old.clientHTTPListeners + old.metricsListeners + old.peerListeners
@@ -43,7 +43,7 @@ extension ServerConfiguration {
       )
     }
     // A plain listener must not spread to further interfaces.
-    return sharing.isEmpty ? [own] : sharing.compactMap(\.withTLS)
+    return sharing.isEmpty ? urls : sharing.compactMap(\.withTLS)
   }
 
   /// With the TLS flags that `SavedSettings` derives.
