@@ -13,11 +13,11 @@ public struct MartletProvider: ConfigProvider, CustomReflectable {
   let format: ProviderFormat
 
   /// Returns when the keys have been read. `prefix` usually ends with a slash. `secretsSpecifier` gets the names below
-  /// the prefix, such as `db/password`.
+  /// the prefix, such as `db/password`. By default all values are secret, so that access logs do not show them.
   public init(
     _ store: some KeyValueStore,
     prefix: String,
-    secretsSpecifier: SecretsSpecifier<String, String> = .none,
+    secretsSpecifier: SecretsSpecifier<String, String> = .all,
     bytesDecoder: some ConfigBytesFromStringDecoder = .base64,
     arraySeparator: Character = ","
   ) async throws(ClientError) {

@@ -70,11 +70,7 @@ struct ProviderTests {
   @Test func secretsAreNotPrinted() async throws {
     try await withTestServer { server in
       try await server.admin.put("app/db/password", "hunter2")
-      let provider = try await MartletProvider(
-        server.client,
-        prefix: "app/",
-        secretsSpecifier: .specific(["db/password"])
-      )
+      let provider = try await MartletProvider(server.client, prefix: "app/")
       let value = try provider.value(forKey: ["db", "password"], type: .string)
       let failure = Result { try provider.value(forKey: ["db", "password"], type: .int) }
       let text = "\(value) \(failure) \(provider) \(provider.snapshot())"
