@@ -88,7 +88,9 @@ extension DataDirectory {
   /// The paths of etcd's own files that are still there, and of a copy of the store among them.
   package func etcdFiles() throws(DataDirectoryError) -> [String] {
     let copy = StoreLink(dataDirectory: path).copyPath
-    return try EtcdFileList.paths(in: path, logPath: logPath) + (Files.exists(copy) ? [copy] : [])
+    let used: [String] = try EtcdFileList.paths(in: path, logPath: logPath)
+    let unused: [String] = try EtcdFileList.leftovers(in: path, logPath: logPath)
+    return used + unused + (Files.exists(copy) ? [copy] : [])
   }
 
   /// A message for the operator of an encrypted member if etcd's own files are still there.

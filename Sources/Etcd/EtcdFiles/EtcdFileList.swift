@@ -18,6 +18,28 @@ struct EtcdFileList {
 
   /// The paths of etcd's files in a data directory and in the directory of its log.
   static func paths(in path: String, logPath: String?) throws(DataDirectoryError) -> [String] {
+    try files(in: path, logPath: logPath) { name, file in
+      [".wal", ".snap", ".snap.db"].contains(where: { name.hasSuffix($0) })
+        || (file == DataDirectory.etcdDatabase(path: path)
+          && !DataDirectory.lacksEtcdDatabase(path: path))
+        || file == DataDirectory.retiredEtcdDatabase(path: path)
+    }
+  }
+
+  /// The files that etcd no longer reads, but that have its data: damaged logs and snapshots, and the remains of an
+  /// interrupted defragmentation or transfer of a snapshot.
+  static func leftovers(in path: String, logPath: String?) throws(DataDirectoryError) -> [String] {
+    try files(in: path, logPath: logPath) { name, file in
+      name.hasSuffix(".wal.broken") || name.hasSuffix(".snap.broken")
+        || ["db.tmp", "tmp"].contains { file.hasPrefix("\(path)/member/snap/\($0)") }
+    }
+  }
+
+  private static func files(
+    in path: String,
+    logPath: String?,
+    where isWanted: (_ name: String, _ file: String) -> Bool
+  ) throws(DataDirectoryError) -> [String] {
     var paths: [String] = []
     let wal = path + "/member/wal"
     for directory in Set([path + "/member/snap", wal, logPath ?? wal]) {
@@ -30,13 +52,7 @@ struct EtcdFileList {
       }
       for name in names {
         let file = "\(directory)/\(name)"
-        if [".wal", ".snap", ".snap.db"].contains(where: { name.hasSuffix($0) })
-          || (file == DataDirectory.etcdDatabase(path: path)
-            && !DataDirectory.lacksEtcdDatabase(path: path))
-          || file == DataDirectory.retiredEtcdDatabase(path: path)
-        {
-          paths.append(file)
-        }
+        if isWanted(name, file) { paths.append(file) }
       }
     }
     return paths.sorted()

@@ -55,6 +55,7 @@ package struct BackupRestore {
     scratchParent: String? = nil
   ) throws -> (outcome: Outcome, summary: RestoreSummary) {
     try checkBump()
+    if !source.keys.isEmpty { try plan.requireKey(because: "the backup has a key") }
     try NewDirectory.checkPlace(plan)
     if !keepsMembers { _ = try plan.founders() }
     let new = try NewDirectory(plan)
@@ -72,6 +73,7 @@ package struct BackupRestore {
     plan.marksCompacted = plan.bumpsRevisionBy > 0
     let file = try finish(replay)
     defer { file.close() }
+    try NewDirectory.checkEncryption(of: file, plan)
     let founding = try NewCluster(
       from: file,
       at: point.position,

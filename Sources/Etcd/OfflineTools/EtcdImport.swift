@@ -31,6 +31,7 @@ enum EtcdImport {
       loading.bumpsRevisionBy = plan.bumpsRevisionBy
       loading.marksCompacted = plan.marksCompacted
       let loaded = try loading.run(into: base, members: table, report)
+      try NewDirectory.checkEncryption(of: base, plan)
       var changes: MetadataChanges =
         keepsMembers ? [] : try NewCluster.releasingFlagSettings(in: base)
       if plan.raisesRevision {

@@ -19,6 +19,7 @@ enum MartletImport {
       report
     )
     defer { original.close() }
+    try NewDirectory.checkEncryption(of: original, plan)
     let founding = try NewCluster(
       from: original,
       path: source.path,

@@ -25,9 +25,19 @@ package struct MemberPlan: Sendable {
   package var skipsHashCheck = false
   /// Encrypts the new directory, and opens a source that was copied from an encrypted one.
   package var keyring: Keyring?
+  /// Whether the directory may lack a key although its source is encrypted, or requires encryption.
+  package var allowsPlainText: Bool = false
 
   package init(dataDirectory: String) {
     self.dataDirectory = dataDirectory
+  }
+
+  /// Throws `flags` if the directory would be unencrypted without the user's consent. `reason` says why it needs a key.
+  func requireKey(because reason: String) throws(MigrationError) {
+    guard keyring == nil, !allowsPlainText else { return }
+    throw .flags(
+      "\(reason); encrypt the data directory with --encryption-key-file, or add --unencrypted"
+    )
   }
 
   /// The members of the new cluster, and the ID of the one that the settings describe. Throws `flags`.

@@ -142,6 +142,14 @@ final class NewDirectory {
     try LMDBStorage(path: directory.databaseFile, key: directory.dataKey)
   }
 
+  /// Throws `flags` if the settings in the restored `store` require a key that the plan lacks.
+  static func checkEncryption(of store: LMDBStorage, _ plan: MemberPlan) throws {
+    guard let bytes = try store.metadata(SettingTable.metadataKey),
+      SettingTable(decoding: bytes)?.requiresEncryption == true
+    else { return }
+    try plan.requireKey(because: "the restored cluster has the setting require-encryption")
+  }
+
   /// Begins the log at `mark`, as if the member had received a snapshot up to there.
   func writeLog(_ mark: LogMark) throws {
     guard let identity else { preconditionFailure("the directory has no identity") }

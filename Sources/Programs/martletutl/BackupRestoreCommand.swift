@@ -42,6 +42,10 @@ struct BackupRestoreCommand: ParsableCommand {
         description: "--snapshot cannot be used with the flags of a member, such as --data-dir"
       )
     }
+    guard snapshot != nil else { return }
+    try member.plainText.checkSnapshot(
+      hasKey: backup.backupKeyFile != nil || member.key.encryptionKeyFile != nil
+    )
   }
 
   func run() throws {
@@ -63,7 +67,7 @@ struct BackupRestoreCommand: ParsableCommand {
       let (outcome, summary) = try restore.toSnapshot(snapshot, scratchParent: scratch.tempDir)
       let point = outcome.point
       summary.print("restored \(point.text) to \(snapshot)", point.figures, as: format)
-      printNotes(outcome, isOutputEncrypted: false, "the snapshot is not encrypted")
+      printNotes(outcome)
     }
   }
 
@@ -79,11 +83,7 @@ struct BackupRestoreCommand: ParsableCommand {
     )
     let point = outcome.point
     member.print(summary, "restored \(point.text)", point.figures, as: format)
-    printNotes(
-      outcome,
-      isOutputEncrypted: plan.keyring != nil,
-      "the data directory is not encrypted; --encryption-key-file would encrypt it"
-    )
+    printNotes(outcome)
     guard summary.memberCount > 1, backup.rev == nil, backup.at.map(Self.isRelative) ?? true else {
       return
     }
@@ -103,14 +103,9 @@ struct BackupRestoreCommand: ParsableCommand {
     return (try? PointInTime.parse(time, now: now)) != (try? PointInTime.parse(time, now: now + 1))
   }
 
-  private func printNotes(
-    _ outcome: BackupRestore.Outcome,
-    isOutputEncrypted: Bool,
-    _ plainNote: String
-  ) {
+  private func printNotes(_ outcome: BackupRestore.Outcome) {
     backup.printWarnings(of: outcome.point)
     if let warning = outcome.credentialsWarning { Output.note("warning: \(warning)") }
-    if outcome.point.isEncrypted, !isOutputEncrypted { Output.note("note: \(plainNote)") }
     guard member.keepRevision || member.bumpRevision != nil else { return }
     let revision = outcome.point.position.revision.rawValue + Int64(member.bumpRevision ?? 0)
     guard member.keepRevision || revision < outcome.highestRevision.rawValue else { return }

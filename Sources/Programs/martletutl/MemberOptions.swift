@@ -53,6 +53,7 @@ struct MemberOptions: ParsableArguments {
   var markCompacted = false
 
   @OptionGroup var key: KeyOptions
+  @OptionGroup var plainText: PlainTextOption
 
   /// Whether a flag about the member or its directories differs from its default.
   var describesMember: Bool {
@@ -85,6 +86,7 @@ struct MemberOptions: ParsableArguments {
     plan.initialClusterToken = initialClusterToken
     plan.advertisePeerURLs = initialAdvertisePeerUrls
     plan.skipsHashCheck = skipHashCheck
+    plan.allowsPlainText = plainText.unencrypted
     // For etcdutl, 0 is the default.
     plan.bumpsRevisionBy = bumpRevision ?? 0
     plan.marksCompacted = plan.bumpsRevisionBy > 0

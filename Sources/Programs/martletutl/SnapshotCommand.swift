@@ -19,12 +19,13 @@ struct SnapshotCommand: ParsableCommand {
         too. It includes the member's whole log, for which a temporary copy of the store may be \
         made next to the file. In a cluster, only the newest log has every acknowledged write. \
         With --snapshot, a snapshot in Martlet's own format is converted to etcd's. \
-        A snapshot is never encrypted.
+        A snapshot is never encrypted, so an encrypted member needs --unencrypted.
         """
     )
 
     @OptionGroup var file: FileArgument
     @OptionGroup var source: SourceOptions
+    @OptionGroup var plainText: PlainTextOption
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
@@ -32,6 +33,7 @@ struct SnapshotCommand: ParsableCommand {
       guard file.path != "-" else {
         throw BadArguments(description: "snapshot save needs a file, and cannot write to a pipe")
       }
+      try plainText.checkSnapshot(hasKey: source.key.encryptionKeyFile != nil)
     }
 
     func run() throws { try source.save(to: file.path, output.format()) }

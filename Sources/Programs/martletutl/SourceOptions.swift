@@ -54,7 +54,6 @@ struct SourceOptions: ParsableArguments {
           + "Stop the other voters (\(names)), run this command there too, and use the snapshot with the highest term, then the highest index"
       )
     }
-    if key.encryptionKeyFile != nil { Output.note("note: the snapshot is not encrypted") }
   }
 }
 

@@ -193,6 +193,7 @@ package final class RunningMember: Sendable {
       replica: replicaThread,
       peers: peers,
       electionTimeout: configuration.source.electionTimeout,
+      isEncrypted: configuration.keyring != nil,
       logger: logger
     )
     self.bookkeeper = bookkeeper

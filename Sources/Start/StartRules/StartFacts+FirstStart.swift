@@ -82,6 +82,7 @@ extension StartFacts {
       if response.state.removedIDs.contains(id.rawValue) { throw .removed }
       try checkIsNew(response.members.first { $0.id == id }, response)
     }
+    try checkEncryption(related)
     let ids = Set<MemberID>(table.members.map(\.id))
     if let restored = related.map({ MemberTable($0.state) }).first(where: {
       $0.clusterID != table.clusterID && Set($0.members.map(\.id)) == ids
@@ -114,6 +115,7 @@ extension StartFacts {
       throw Refusal(.peers, "no member of the cluster has this member's peer URL: {\(list)}")
     }
     try checkIsNew(own, response)
+    try checkEncryption(responses(from: table.clusterID))
     return StartPlan(own.id, in: table.clusterID, from: StoredMetadata(joining: table))
   }
 
@@ -139,11 +141,17 @@ extension StartFacts {
           + "again, and start it with --initial-cluster-state=existing"
       )
     }
-    guard response.state.requiresEncryption, !flags.hasEncryptionKey else { return }
+  }
+
+  /// One peer suffices, so that the result does not depend on which one is the most advanced.
+  private func checkEncryption(_ responses: [PeerResponse]) throws(Refusal) {
+    guard responses.contains(where: \.state.requiresEncryption), !flags.hasEncryptionKey else {
+      return
+    }
     throw Refusal(
       .flags,
-      "the cluster requires encryption at rest (setting require-encryption); start this member "
-        + "with --encryption-key-file"
+      "the cluster requires encryption at rest; start this member with --encryption-key-file, or "
+        + "allow unencrypted members with `martletctl setting set require-encryption false`"
     )
   }
 }

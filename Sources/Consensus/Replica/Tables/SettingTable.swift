@@ -76,6 +76,11 @@ package struct SettingTable: Equatable, Sendable {
 
   package var requiresEncryption: Bool { self[Self.encryptionName] == "true" }
 
+  /// Whether a member admits only new members with a key. Unless the setting decides, one with encrypted data does.
+  package func requiresKeyOfNewMembers(isEncrypted: Bool) -> Bool {
+    self[Self.encryptionName] == nil ? isEncrypted : requiresEncryption
+  }
+
   /// An empty value unsets the setting. A flag never replaces the value of a user.
   /// Returns false if the table has no room for the entry.
   @discardableResult

@@ -103,8 +103,9 @@ package struct EffectiveSettings: Sendable {
   }
 
   private mutating func decideEncryption(_ text: String?, _ own: ServerConfiguration) {
-    var value = Value(text: text ?? "false", source: text == nil ? .standard : .setting)
-    if text == "true", own.encryptionKeyFile.isEmpty {
+    let hasKey: Bool = !own.encryptionKeyFile.isEmpty
+    var value = Value(text: text ?? "\(hasKey)", source: text == nil ? .standard : .setting)
+    if text == "true", !hasKey {
       value = Value(text: "false", source: .standard, problem: "it has no --encryption-key-file")
     }
     values[.requireEncryption] = value

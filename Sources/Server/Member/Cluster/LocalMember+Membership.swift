@@ -48,6 +48,12 @@ extension LocalMember {
     return since + Self.healthyNanoseconds <= MonotonicTime.now.nanoseconds
   }
 
+  /// A read replica may have a key because of its location, so that says nothing about the cluster.
+  package var requiresKeyOfNewMembers: Bool {
+    let isReadReplica: Bool = status.memberList[memberID]?.isReadReplica == true
+    return status.settings.requiresKeyOfNewMembers(isEncrypted: isEncrypted && !isReadReplica)
+  }
+
   /// This member's view of the cluster, for a peer's request.
   package var clusterState: Martletpb.ClusterStateResponse {
     let members = status.memberList
@@ -64,7 +70,7 @@ extension LocalMember {
     state.clock = SystemTime.wallNanoseconds
     state.locations = peers.locations
     state.nearPeerIDs = peers.nearPeers.map(\.rawValue)
-    state.requiresEncryption = status.settings.requiresEncryption
+    state.requiresEncryption = requiresKeyOfNewMembers
     return state
   }
 

@@ -25,6 +25,8 @@ package final class LocalMember: Sendable {
   package let peers: PeerTransport
   package let logger: Logger
   package let tasks: FailingTasks
+  /// Whether the member has a key for encryption at rest.
+  let isEncrypted: Bool
   package let electionTimeoutNanoseconds: UInt64
   /// When each listed member has last called the peer port as etcd, which it does several times a second.
   package let etcdCalls = Mutex<[MemberID: ContinuousClock.Instant]>([:])
@@ -44,12 +46,14 @@ package final class LocalMember: Sendable {
     replica: ReplicaThread,
     peers: PeerTransport,
     electionTimeout: Duration,
+    isEncrypted: Bool,
     logger: Logger
   ) {
     self.identity = identity
     self.status = status
     self.replica = replica
     self.peers = peers
+    self.isEncrypted = isEncrypted
     self.logger = logger
     tasks = FailingTasks(logger)
     electionTimeoutNanoseconds = electionTimeout.wholeNanoseconds
