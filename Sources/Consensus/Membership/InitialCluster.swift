@@ -1,3 +1,5 @@
+import MartletBase
+
 /// The members that found a cluster, as `--initial-cluster` names them:
 /// `name=url,name=url2,other=url3`. A name may come several times, once per URL.
 package struct InitialCluster: Hashable, Sendable, CustomStringConvertible {
@@ -69,7 +71,8 @@ package enum InitialClusterError: Error, Hashable, CustomStringConvertible {
   package var description: String {
     switch self {
     case .empty: "no member given"
-    case .noName(let item): "expected name=url, found \(item.debugDescription)"
+    case .noName(let item):
+      "expected name=url, found \(URLCredentials.masked(item).debugDescription)"
     case .badURL(let name, let error): "member \(name.debugDescription): \(error)"
     case .duplicateURL(let url): "\(url) is given more than once"
     case .tooManyMembers: "more than \(InitialCluster.memberCountMax) members"

@@ -1,3 +1,5 @@
+import MartletBase
+
 /// An address that a member listens on or advertises: `http://host:port`, `https://host:port`,
 /// `unix://path` or `unixs://path`.
 ///
@@ -122,18 +124,21 @@ package enum ServerURLError: Error, Hashable, CustomStringConvertible {
   case noSocketPath(String)
 
   package var description: String {
-    switch self {
+    func shown(_ text: String) -> String { URLCredentials.masked(text) }
+    return switch self {
     case .empty: "no URL given"
     case .tooLong: "a URL may have at most \(ServerURL.lengthBytesMax) bytes"
     case .badCharacter(let text):
-      "URL contains a space or control character: \(text.debugDescription)"
-    case .badScheme(let text): "URL must begin with http://, https:// or unix://: \(text)"
-    case .noPort(let text): "URL must have host:port, but the port is missing: \(text)"
-    case .badPort(let text): "URL has no valid port (0 to 65535): \(text)"
-    case .badHost(let text): "URL has no valid host (an IPv6 address goes in brackets): \(text)"
-    case .hasPath(let text): "URL must not contain a path, not even a trailing slash: \(text)"
-    case .hasExtras(let text): "URL must not contain a user, a query or a fragment: \(text)"
-    case .noSocketPath(let text): "URL has no socket path: \(text)"
+      "URL contains a space or control character: \(shown(text).debugDescription)"
+    case .badScheme(let text): "URL must begin with http://, https:// or unix://: \(shown(text))"
+    case .noPort(let text): "URL must have host:port, but the port is missing: \(shown(text))"
+    case .badPort(let text): "URL has no valid port (0 to 65535): \(shown(text))"
+    case .badHost(let text):
+      "URL has no valid host (an IPv6 address goes in brackets): \(shown(text))"
+    case .hasPath(let text):
+      "URL must not contain a path, not even a trailing slash: \(shown(text))"
+    case .hasExtras(let text): "URL must not contain a user, a query or a fragment: \(shown(text))"
+    case .noSocketPath(let text): "URL has no socket path: \(shown(text))"
     }
   }
 }

@@ -158,7 +158,7 @@ package struct ProxyPlan: ProxyService {
   /// Reads `host:port`, with or without a scheme.
   private static func address(_ text: String, _ flag: String) throws(FlagError) -> RPCAddress {
     guard let address = RPCAddress(endpoint: text) else {
-      throw FlagError(#"--\#(flag): error parsing address "\#(text)""#)
+      throw FlagError(#"--\#(flag): error parsing address "\#(URLCredentials.masked(text))""#)
     }
     return address
   }

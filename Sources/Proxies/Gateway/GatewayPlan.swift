@@ -1,4 +1,5 @@
 package import Logging
+import MartletBase
 package import MartletFlags
 import MartletProxySupport
 package import NIOCore
@@ -41,7 +42,7 @@ package struct GatewayPlan: ProxyService {
 
   private static func parse(_ text: String, _ role: String) throws(FlagError) -> GatewayEndpoint {
     guard let endpoint = GatewayEndpoint(text) else {
-      throw FlagError(#"error parsing \#(role) "\#(text)""#)
+      throw FlagError(#"error parsing \#(role) "\#(URLCredentials.masked(text))""#)
     }
     return endpoint
   }

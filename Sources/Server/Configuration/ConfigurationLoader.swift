@@ -1,4 +1,5 @@
 package import Logging
+import MartletBase
 package import MartletEvents
 package import MartletFlags
 
@@ -303,13 +304,18 @@ struct ConfigurationLoader {
     // An empty value is accepted where it is the flag's default, even if its kind does not allow
     // it, as for a duration.
     if text.isEmpty, flag.defaultText.isEmpty { return }
+    // The error about a file of that name would print the key.
+    guard !text.contains("PRIVATE KEY-----") else {
+      throw .invalid("\(setting): expected the path of a file, found a private key itself.")
+    }
     do throws(ServerFlag.Mismatch) {
       if !flag.isSecret, let objection = TypographicMark.objection(to: text) {
         throw ServerFlag.Mismatch(objection)
       }
       try target.apply(text, to: &configuration, allowsNanoseconds: isFile)
     } catch {
-      let shown = text.count > 200 ? text.prefix(200) + "..." : text[...]
+      let masked: String = URLCredentials.masked(text)
+      let shown = masked.count > 200 ? masked.prefix(200) + "..." : masked[...]
       var expected = error.expected
       if case .gone(let why) = flag.effect { expected += " (\(why))" }
       let message = "\(setting): \(expected), found \(String(shown).debugDescription)."

@@ -12,7 +12,7 @@ package struct MemberAddress: Hashable, Sendable {
 
   package init(_ text: String, flag: String = "address") throws(ConfigurationError) {
     func invalid(_ reason: String) -> ConfigurationError {
-      .usage("--\(flag): \(reason), found \(text.debugDescription).")
+      .usage("--\(flag): \(reason), found \(URLCredentials.masked(text).debugDescription).")
     }
     guard !text.contains("/") else { throw invalid("expected a host name or an IP address") }
     let parts = HostAndPort(text[...])

@@ -28,10 +28,11 @@ extension ServerConfiguration {
       return .unix(path: String(path))
     }
     guard let address = HostAndPort(rest(after: "dns:///", "http://") ?? text[...]),
-      let port = address.portNumber, port != 0
+      let port = address.portNumber, port != 0, !address.host.contains("@")
     else {
       throw .invalid(
-        "--distributed-tracing-address must be host:port or unix:path (got \"\(text)\")."
+        "--distributed-tracing-address must be host:port or unix:path "
+          + "(got \"\(URLCredentials.masked(text))\")."
       )
     }
     return .host(address.host.isEmpty ? "localhost" : String(address.host), port: Int(port))

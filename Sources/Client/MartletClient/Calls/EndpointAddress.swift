@@ -1,4 +1,5 @@
 import Logging
+import MartletBase
 import MartletRPC
 import MartletSockets
 import MartletTLS
@@ -28,7 +29,10 @@ struct EndpointAddress: Hashable {
     }
     guard let url = URLParts(endpoint: text, defaultScheme: isSecure ? "https" : "http"),
       url.isHTTP, !url.host.isEmpty, url.port != 0, !url.hasPath
-    else { throw .invalid("\"\(text)\" is not an endpoint such as http://127.0.0.1:2379") }
+    else {
+      let shown: String = URLCredentials.masked(text)
+      throw .invalid("\"\(shown)\" is not an endpoint such as http://127.0.0.1:2379")
+    }
     self.isSecure = url.scheme == "https"
     address = .host(url.host, port: url.port ?? Self.defaultPort)
   }
