@@ -116,7 +116,11 @@ extension FlagTable {
       .choice(tlsVersions, \.clientTLS.newestVersion),
       "Maximum TLS version: TLS1.2 or TLS1.3. Default: the newest."
     ),
-    ServerFlag("cors", .list(\.cors), "Origins allowed for cross-origin resource sharing (CORS)."),
+    ServerFlag(
+      "cors",
+      .list(\.cors),
+      "Origins of the web pages that may use the API, such as https://app.example.com; * allows all. Default: none."
+    ),
     ServerFlag(
       "host-whitelist",
       .list(\.hostWhitelist),

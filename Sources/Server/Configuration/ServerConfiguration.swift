@@ -82,7 +82,7 @@ public struct ServerConfiguration: Hashable, Sendable {
   /// all members.
   public var v2Prefix = ""
   /// Web origins whose pages may call the HTTP endpoints from a browser (CORS); `*` allows all.
-  public var cors = ["*"]
+  public var cors: [String] = []
   /// Host names that HTTP requests without TLS may have in their `Host` header; `*` allows all.
   public var hostWhitelist = ["*"]
 

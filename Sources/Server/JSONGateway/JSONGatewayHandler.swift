@@ -87,12 +87,8 @@ package final class JSONGatewayHandler: Sendable {
     var caller = CallerIdentity(address: request.peer, api: .json)
     caller.serial = request.identity?.serial
     caller.relayed = request.relayed
-    // A browser presents its certificate for any page. A member serves no pages, so each is another site's.
-    let isFromBrowser = request.header("origin") != nil || request.header("sec-fetch-site") != nil
     // A token takes precedence, even one that `GatewayMetadata` drops as malformed.
-    if !isFromBrowser, request.header("authorization") == nil {
-      caller.commonName = request.identity?.userName
-    }
+    if request.header("authorization") == nil { caller.commonName = request.certificateUser }
     return RPCClient(calling: server, as: caller)
   }
 

@@ -49,6 +49,12 @@ package struct HTTPRequest: Sendable {
   /// The percent-decoded path, which decides how a request is answered.
   package var decodedPath: String { PercentCoding.decode(text: path) }
 
+  /// The user that the client's certificate names. Nil for a browser, which presents its certificate for any page.
+  package var certificateUser: String? {
+    guard let identity, header("origin") == nil, header("sec-fetch-site") == nil else { return nil }
+    return identity.userName
+  }
+
   /// The value of the first header with this name, which must be in lower case.
   package func header(_ name: String) -> String? {
     headers.first { $0.name == name }?.value

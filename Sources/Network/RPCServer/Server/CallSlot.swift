@@ -42,6 +42,7 @@ final class CallSlot {
   @exclusivity(unchecked) var encoding = Encoding.identity
   @exclusivity(unchecked) var isPost = false
   @exclusivity(unchecked) var isTimeoutMalformed = false
+  @exclusivity(unchecked) var isFromBrowser = false
   /// Whether the dispatcher knows of the call: `start` or `receive` has been called.
   @exclusivity(unchecked) var isDispatched = false
   /// Whether the dispatcher has ever known of the call.
@@ -103,6 +104,7 @@ final class CallSlot {
     encoding = .identity
     isPost = false
     isTimeoutMalformed = false
+    isFromBrowser = false
     isDispatched = false
     wasDispatched = false
     api = nil

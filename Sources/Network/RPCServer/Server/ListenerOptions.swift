@@ -34,16 +34,21 @@ final class ListenerRole: Sendable {
   let identifiesHTTPClients: Bool
   let anonymousAccess: AnonymousAccess?
 
-  init(_ options: ListenerOptions, shared: (any HTTPHandler)?) {
+  init(_ options: ListenerOptions, shared: (any HTTPHandler)?, browsers: BrowserPolicy?) {
     servesCalls = options.servesCalls
     isSecure = options.isSecure
     identifiesHTTPClients = options.identifiesHTTPClients
     anonymousAccess = options.anonymousAccess
-    httpHandler =
+    let handler: (any HTTPHandler)? =
       switch options.http {
       case .shared: shared
       case .other(let handler): handler
       case .none: nil
       }
+    if let handler, let browsers {
+      httpHandler = BrowserFilter(inner: handler, policy: browsers)
+    } else {
+      httpHandler = handler
+    }
   }
 }

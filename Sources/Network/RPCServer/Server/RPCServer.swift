@@ -76,7 +76,7 @@ package final class RPCServer: Sendable {
   ) async throws
     -> SocketAddress?
   {
-    let role = ListenerRole(options, shared: httpHandler)
+    let role = ListenerRole(options, shared: httpHandler, browsers: configuration.browsers)
     var bootstrap = ServerBootstrap(group: group)
       .serverChannelOption(.backlog, value: configuration.backlog)
       .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)

@@ -8,6 +8,8 @@ package import NIOCore
 package struct RPCServerConfiguration: Sendable {
   /// Appended to the error for an unknown service.
   package var unknownServiceHint = ""
+  /// The web pages that are served, by default none. Nil: the HTTP handler serves a page itself, and checks origins.
+  package var browsers: BrowserPolicy? = BrowserPolicy()
   /// The longest request message, decompressed: etcd's request limit and its overhead.
   package var messageBytesMax = 1_572_864 + (512 << 10)
   /// The most bytes of unfinished messages, and of plain HTTP requests over HTTP/2, that are held

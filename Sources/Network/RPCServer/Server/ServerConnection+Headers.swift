@@ -56,6 +56,10 @@ extension ServerConnection {
       guard !value.isEqual(to: "identity") else { return true }
       slot.encoding = value.isEqual(to: "gzip") ? .gzip : .unknown
       return slot.encoding == .gzip
+    case 14:
+      // Browsers use HTTP/2 only with TLS, and then always send this field.
+      if name.isEqual(to: "sec-fetch-site") { slot.isFromBrowser = true }
+      return false
     case 18:
       guard name.isEqual(to: "client-api-version") else { return false }
       slot.clientVersion = loop.clientVersions.place(of: value)
@@ -143,7 +147,14 @@ extension ServerConnection {
       return .internal("malformed grpc-timeout: \(text)")
     }
     if slot.method < 0 { return unknownMethod(slot) }
-    return nil
+    return slot.isFromBrowser ? refusal(ofBrowser: slot) : nil
+  }
+
+  private func refusal(ofBrowser slot: CallSlot) -> RPCStatus? {
+    let verdict: BrowserPolicy.Verdict? = loop.configuration.browsers?.verdict(method: "POST") {
+      wanted in slot.metadata.entries.first { $0.name == wanted }?.value
+    }
+    return verdict == .refuse ? RPCStatus(.permissionDenied, BrowserPolicy.refusal) : nil
   }
 
   /// Counts metadata of an unusual size towards what the connection holds. Returns false when that is too

@@ -79,7 +79,7 @@ enum KnownFlags {
     ("self-signed-cert-validity", "1"),
     ("peer-crl-file", ""),
     ("cipher-suites", ""),
-    ("cors", "*"),
+    ("cors", ""),
     ("host-whitelist", "*"),
     ("tls-min-version", "TLS1.2"),
     ("tls-max-version", ""),
