@@ -107,7 +107,7 @@ def test_users_and_roles(members):
         as_user(("GET", "/auth/roles"), "u:q"), as_user(("DELETE", "/auth/users/root"), "root:p"),
         ("GET", "/keys/a"), ("PUT", "/keys/a", "value=1"), ("PUT", "/keys/a/b", "value=1"),
         as_user(role("guest", revoke={"read": ["/*"], "write": ["/*"]}), "root:p"),
-        ("GET", "/keys/a"), ("GET", "/members"), ("DELETE", "/members/a"),
+        ("GET", "/keys/a"), as_user(("GET", "/members"), "u:q"), ("DELETE", "/members/a"),
         as_user(("DELETE", "/members/a"), "root:p"),
         *(as_user(request, who) for who in ("u:q", "u:x", "u2:q", "root:p", "none:q") for request in [
             ("GET", "/keys/a"), ("GET", "/keys/b/c"), ("PUT", "/keys/a", "value=2"),

@@ -9,6 +9,7 @@ package final class V2API: Sendable {
   package static let pathPrefix = "/v2/"
 
   private let host: any V2Host
+  private let authorizer: V2Authorizer
   private let keys: KeysEndpoint
   private let members: MembersEndpoint
   private let stats: StatsEndpoint
@@ -29,6 +30,7 @@ package final class V2API: Sendable {
     let calls = StoreCalls(host: host, client, layout: layout, operationsMax: operationsMax)
     let authorizer = V2Authorizer(host: host, calls: calls)
     self.host = host
+    self.authorizer = authorizer
     keys = KeysEndpoint(host: host, calls: calls, authorizer: authorizer)
     members = MembersEndpoint(host: host, calls: calls, authorizer: authorizer)
     stats = StatsEndpoint(host: host, keys: keys)
@@ -113,6 +115,10 @@ package final class V2API: Sendable {
   /// The interceptors admit a request once `V2Authorizer` knows its user, or here if it needs none.
   private func route(_ request: HTTPRequest, path: [UInt8]) async -> HTTPResponse {
     if request.exchange?.request.kind == .read, !Self.isBelow(KeysEndpoint.prefix, path) {
+      if Self.describesCluster(path), !host.isUnderRepair, await !authorizer.maySeeCluster(request)
+      {
+        return addingClusterID(APIError.unauthorized.response)
+      }
       do throws(RPCStatus) {
         try await request.exchange?.admit()
       } catch {
@@ -145,6 +151,11 @@ package final class V2API: Sendable {
       return .notFound
     }
     return addingClusterID(response)
+  }
+
+  private static func describesCluster(_ path: [UInt8]) -> Bool {
+    path.starts(with: StatsEndpoint.prefix.utf8) || isBelow(MembersEndpoint.prefix, path)
+      || isBelow(MembersEndpoint.machines, path)
   }
 
   private func addingClusterID(_ response: HTTPResponse) -> HTTPResponse {

@@ -75,6 +75,14 @@ final class V2Authorizer: Sendable {
     }
   }
 
+  /// Whether the caller may see the members and their statistics: any user, as in v3, and a guest who has a permission.
+  func maySeeCluster(_ request: HTTPRequest) async -> Bool {
+    guard host.isAuthEnabled else { return true }
+    guard request.header("authorization") == nil else { return await user(of: request) != nil }
+    guard case .some(let permissions)? = host.rights(ofRole: Self.guest) else { return false }
+    return !permissions.isEmpty
+  }
+
   /// Tells the interceptors who has sent a request that fails in any case.
   func identify(_ request: HTTPRequest) async {
     if host.isAuthEnabled { _ = await user(of: request) }
