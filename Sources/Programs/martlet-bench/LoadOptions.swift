@@ -1,4 +1,5 @@
 import ArgumentParser
+import MartletBase
 import MartletClient
 import MartletRPC
 import MartletTLS
@@ -52,7 +53,7 @@ struct LoadOptions: ParsableArguments {
       guard let url = URLParts(endpoint: String(endpoint)), url.isHTTP, !url.host.isEmpty,
         !url.hasPath,
         let port = url.port, port > 0
-      else { throw ValidationError("invalid endpoint: \(endpoint)") }
+      else { throw ValidationError("invalid endpoint: \(URLCredentials.masked(String(endpoint)))") }
       return .host(url.host, port: port)
     }
   }

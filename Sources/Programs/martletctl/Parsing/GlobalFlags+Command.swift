@@ -25,7 +25,7 @@ extension GlobalFlags {
       values.set(flag.name, text)
     }
     for name in variables.unknown {
-      Streams.warn("unrecognized environment variable \(name)=\(environment[name] ?? "")")
+      Streams.warn("unrecognized environment variable \(name)")
     }
     if let version = environment["ETCDCTL_API"], !version.isEmpty, version != "3" {
       throw Failure(.error, "unsupported API version \(version)")

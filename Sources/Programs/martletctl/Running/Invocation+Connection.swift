@@ -84,6 +84,10 @@ extension Invocation {
       guard endpoints.contains(where: { !$0.isEmpty }) else {
         throw Failure(.badConnection, "etcdclient: no available endpoints")
       }
+      // Commands print their endpoints, so credentials must not get that far.
+      guard endpoints.allSatisfy({ $0.lowercased().hasPrefix("unix") || !$0.contains("@") }) else {
+        throw Failure.badArguments("an endpoint must not contain a user or a password; use --user")
+      }
       return endpoints.filter { !$0.isEmpty }
     }
     let found: [ClientServices.Endpoint]

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletClient
 import MartletKeyTools
 import MartletProto
@@ -25,7 +26,10 @@ struct MemberAddition {
     for url in peerURLs {
       let schemes = ["http://", "https://", "unix://", "unixs://"]
       guard schemes.contains(where: { url.hasPrefix($0) }) else {
-        throw Failure(.error, "URL scheme must be http, https, unix, or unixs: \(url)")
+        throw Failure(
+          .error,
+          "URL scheme must be http, https, unix, or unixs: \(URLCredentials.masked(url))"
+        )
       }
     }
     self.name = name
