@@ -169,7 +169,7 @@ def test_flags(path):
         assert ask({"Host": "localhost"}) == (421, None)
         assert ask({"Host": "evil.com"}, "OPTIONS") == (421, None)
         assert ask({"Host": "good.com:99"}) == (200, None)
-        assert ask({"Host": "good.com", "Origin": "http://a.b"}) == (200, None)
+        assert ask({"Host": "good.com", "Origin": "http://a.b"}) == (403, None)
         assert ask({"Host": "good.com", "Origin": "http://a.b:80"}) == (200, "http://a.b:80")
 
 

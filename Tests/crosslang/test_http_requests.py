@@ -91,7 +91,8 @@ def all_answers(member):
 
 @pytest.fixture(scope="module")
 def compared():
-    with Member("martlet") as ours, Member("etcd", release="3.5") as theirs:
+    # etcd allows all origins by default.
+    with Member("martlet", ["--cors=*"]) as ours, Member("etcd", release="3.5") as theirs:
         yield all_answers(ours), all_answers(theirs)
 
 

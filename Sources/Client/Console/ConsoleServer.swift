@@ -43,6 +43,7 @@ package struct ConsoleServer: Sendable {
     )
     var configuration = RPCServerConfiguration()
     configuration.httpBodyBytesMax = Self.requestBytesMax
+    configuration.browsers = nil
     server = RPCServer(
       group: MultiThreadedEventLoopGroup.singleton.next(),
       configuration: configuration,

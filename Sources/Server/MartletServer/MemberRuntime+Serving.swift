@@ -85,7 +85,7 @@ extension MemberRuntime {
       configuration: configuration,
       tls: tls,
       formerTLS: formerTLS,
-      metricsHandler: endpoints,
+      metricsHandler: endpoints.readOnly,
       logger: context.logger
     )
     do {
@@ -178,11 +178,7 @@ extension MemberRuntime {
     let server = RPCServer(
       group: group,
       configuration: Self.serverConfiguration(configuration.source),
-      httpHandler: AccessControl(
-        clientPort,
-        origins: configuration.source.cors,
-        hosts: configuration.source.hostWhitelist
-      )
+      httpHandler: HostFilter(clientPort, hosts: configuration.source.hostWhitelist)
     ) { [logger = context.logger] reason in
       logger.warning("client connections are refused", metadata: ["reason": "\(reason)"])
     }
@@ -271,6 +267,11 @@ extension MemberRuntime {
 
   private static func serverConfiguration(_ source: ServerConfiguration) -> RPCServerConfiguration {
     var configuration = RPCServerConfiguration()
+    let advertised: [String] = source.advertiseClientURLs.compactMap { try? ServerURL($0).host }
+    configuration.browsers = BrowserPolicy(
+      origins: source.cors,
+      ownHosts: advertised + source.hostWhitelist
+    )
     configuration.messageBytesMax = source.maxRequestBytes + EmbeddedMember.requestOverheadBytes
     // In JSON, bytes are encoded as base64, which takes four characters for three bytes.
     configuration.httpBodyBytesMax =

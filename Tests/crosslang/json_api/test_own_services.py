@@ -39,7 +39,7 @@ class Site:
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
     folder = tmp_path_factory.mktemp("site")
-    with ManagedCluster(1, flags=[f"--audit-log={folder}/audit.log"]) as cluster:
+    with ManagedCluster(1, flags=[f"--audit-log={folder}/audit.log", "--cors=*"]) as cluster:
         yield Site(cluster, folder)
 
 

@@ -6,17 +6,17 @@ import MartletRaft
 import MartletReplica
 import MartletTelemetry
 
-/// The JSON of /debug/vars, in the format of Go programs, for scripts that read etcd's: the command
-/// line, the limit of open files, the memory in use, and the state of Raft.
+/// The JSON of /debug/vars, in the format of Go programs, for scripts that read etcd's: the limit of open files, the
+/// memory in use, and the state of Raft. Anybody may read it, so the command line has no arguments.
 enum DebugVariables {
   static func json(of member: LocalMember) -> String {
-    let arguments = CommandLine.arguments.map(LogText.quoted).joined(separator: ",")
+    let program: String = LogText.quoted(CommandLine.arguments.first ?? "")
     var files = rlimit()
     getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &files)
     let (virtual, resident) = ProcessMetrics.memoryBytes() ?? (0, 0)
     return """
       {
-      "cmdline": [\(arguments)],
+      "cmdline": [\(program)],
       "file_descriptor_limit": \(files.rlim_cur),
       "memstats": {"Alloc":\(resident),"Sys":\(virtual)},
       "raft.status": \(raft(member))

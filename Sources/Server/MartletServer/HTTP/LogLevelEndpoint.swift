@@ -27,8 +27,7 @@ struct LogLevelEndpoint: Sendable {
         return json(503, #"{"message":"the member is behind, and cannot check permissions"}"#)
       }
       let token = request.header("authorization")
-      let name = request.identity?.userName
-      guard member.isRoot(token: token, commonName: name) else {
+      guard member.isRoot(token: token, commonName: request.certificateUser) else {
         return json(403, #"{"message":"etcdserver: permission denied"}"#)
       }
       return set(request.body)

@@ -17,7 +17,14 @@ struct OperatorEndpoints: HTTPHandler {
   let space: SpaceMonitor
   let metrics: MetricsPage
   /// None when the program that embeds the member controls the log's level.
-  let logLevel: LogLevelEndpoint?
+  var logLevel: LogLevelEndpoint?
+
+  /// The endpoints for the metrics port, which may lack the protection of the client port.
+  var readOnly: OperatorEndpoints {
+    var endpoints: OperatorEndpoints = self
+    endpoints.logLevel = nil
+    return endpoints
+  }
 
   func respond(to request: HTTPRequest) async -> HTTPResponse {
     if let logLevel, request.path == "/config/local/log" { return logLevel.respond(to: request) }
