@@ -21,7 +21,7 @@ KEYS = {"Enter": 13, "Escape": 27, "ArrowLeft": 37, "ArrowUp": 38, "ArrowRight":
 class Browser:
     """One process, which the pages of a test module share."""
 
-    def __init__(self):
+    def __init__(self, *flags: str):
         self.folder = tempfile.mkdtemp(prefix="martlet-browser-")
         commands, self.output = os.pipe()
         self.input, answers = os.pipe()
@@ -31,7 +31,8 @@ class Browser:
         self.process = subprocess.Popen(
             ["bash", "-c", f'exec "$@" 3<&{to_browser} 4>&{from_browser}', "bash", "chromium", "--headless=new",
              "--remote-debugging-pipe", f"--user-data-dir={self.folder}", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
-             "--no-first-run", "--hide-scrollbars", "--disable-background-networking", "--disable-component-update", "about:blank"],
+             "--no-first-run", "--hide-scrollbars", "--disable-background-networking", "--disable-component-update",
+             *flags, "about:blank"],
             pass_fds=(to_browser, from_browser), stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL, env={**os.environ, "HOME": self.folder})
         for end in (commands, answers, to_browser, from_browser):
