@@ -93,7 +93,8 @@ final class ClusterMonitor: Sendable {
       // Not linearizable, so that it works without a leader.
       report.members = try await client.cluster.withDeadline(Self.patience)
         .members(isLinearizable: false).members
-      try direct.setEndpoints(given + report.members.flatMap(\.clientURLs))
+      let advertised: [String] = client.usable(advertised: report.members.flatMap(\.clientURLs))
+      try direct.setEndpoints(given + advertised)
     } catch {
       report.failure = ConsoleFailure(any: error)
     }

@@ -90,7 +90,8 @@ public final class Client: Sendable {
   }
 
   /// Replaces the endpoints with the voters' client URLs. The configured endpoints stay while a voter cannot be
-  /// reached at its URLs, as behind a gateway or a tunnel. It only reads, so it is safe to repeat; see ``ClientError``.
+  /// reached at its URLs, as behind a gateway or a tunnel. A client that uses TLS omits unencrypted URLs.
+  /// It only reads, so it is safe to repeat; see ``ClientError``.
   public func syncMembers() async throws(ClientError) {
     try await MemberSync(caller: caller).sync()
   }

@@ -9,7 +9,7 @@ public struct ClientConfiguration: Sendable {
   /// The members' addresses: `http://host:port`, `https://host:port`, `host:port` or
   /// `unix:///path`. Without a scheme, `tls` decides.
   public var endpoints: [String]
-  /// The TLS settings. With nil, `https` endpoints are checked against the system's authorities.
+  /// The TLS settings, which rule out `http` and `unix` endpoints. With nil, `https` endpoints are checked against the system's authorities.
   public var tls: TLS?
   /// The user that calls authenticate as. The password is sent once to get a token, and again when
   /// the token has expired.

@@ -3,7 +3,7 @@ import MartletDiscovery
 extension ClientConfiguration {
   /// Discovers endpoints from a domain's SRV records: `_etcd-client-ssl._tcp` for `https`, then
   /// `_etcd-client._tcp` for `http`, each in order of priority. DNS records are not authenticated,
-  /// so verify the servers with TLS.
+  /// so verify the servers with TLS. A client with TLS settings accepts only the `https` endpoints.
   ///
   /// `serviceName` distinguishes several clusters of one domain: `_etcd-client-NAME._tcp`.
   /// `nameServer` is `address:port`, or nil for the system's.

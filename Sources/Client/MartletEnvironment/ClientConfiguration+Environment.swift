@@ -40,5 +40,7 @@ extension ClientConfiguration {
     // As in etcdctl, because members disconnect clients that ping too often.
     keepaliveInterval = max(settings.values.duration("keepalive-time"), keepaliveInterval)
     endpoints = try await settings.endpoints()
+    // Only a setting that skips the verification can be left here, and it asks for no protection.
+    if endpoints.allSatisfy(Self.isUnencrypted) { tls = nil }
   }
 }

@@ -106,19 +106,19 @@ struct ToolSettings {
         of: domain,
         serviceName: values["discovery-srv-name"]
       )
-      guard let flag = flagRequiringTLS else { return found }
       let secure = found.filter { $0.hasPrefix("https://") }
-      guard secure.isEmpty else { return secure }
+      let usesTLS: Bool = flagRequiringTLS != nil || values.bool("insecure-skip-tls-verify")
+      if usesTLS, !secure.isEmpty { return secure }
+      guard let flag = flagRequiringTLS else { return found }
       throw .setting("\(origin(flag)) requires TLS, but no SRV record of \(domain) offers it")
     }
     let endpoints = values.trimmedList("endpoints")
     guard !endpoints.isEmpty else { throw .setting("\(origin("endpoints")) lists no endpoint") }
     for endpoint in endpoints {
-      let text = endpoint.lowercased()
-      guard text.hasPrefix("unix") || !text.contains("@") else {
+      guard endpoint.lowercased().hasPrefix("unix") || !endpoint.contains("@") else {
         throw .setting("\(origin("endpoints")) must not contain a user or a password")
       }
-      if let flag = flagRequiringTLS, text.hasPrefix("http://") || text.hasPrefix("unix://") {
+      if let flag = flagRequiringTLS, ClientConfiguration.isUnencrypted(endpoint) {
         throw .setting("\(origin(flag)) requires TLS, but the endpoint \(endpoint) is unencrypted")
       }
     }

@@ -55,9 +55,12 @@ package struct ProxyPlan: ProxyService {
     listenTLS = try Self.listenTLS(values).map {
       TransportSecurityPlan($0, hosts: hosts, validityYears: years)
     }
+    guard listenTLS != nil || !Self.isHTTPS(values["listen-addr"]) else {
+      throw FlagError("--listen-addr with https requires --cert-file and --key-file, or --auto-tls")
+    }
     logLevel = values.bool("debug") ? .debug : .info
     certificateDirectory = values["data-dir"] + "/fixtures/proxy"
-    isMetricsSecure = metricsText.lowercased().hasPrefix("https://")
+    isMetricsSecure = Self.isHTTPS(metricsText)
     guard !isMetricsSecure || listenTLS != nil else {
       throw FlagError(
         "--metrics-addr with https requires --cert-file and --key-file, or --auto-tls"
@@ -126,6 +129,11 @@ package struct ProxyPlan: ProxyService {
     guard settings.certificateFile.isEmpty == settings.keyFile.isEmpty else {
       throw FlagError("--cert-file and --key-file must be given together")
     }
+    do {
+      try settings.useCipherSuites(named: values.trimmedList("listen-cipher-suites"))
+    } catch {
+      throw FlagError("--listen-cipher-suites: \(error)")
+    }
     settings.authoritiesFile = values["trusted-ca-file"]
     settings.requiresClientCertificate = !settings.authoritiesFile.isEmpty
     settings.revocationFile = values["client-crl-file"]
@@ -135,10 +143,8 @@ package struct ProxyPlan: ProxyService {
       }
       return values.bool("auto-tls") ? settings : nil
     }
-    do {
-      try settings.useCipherSuites(named: values.trimmedList("listen-cipher-suites"))
-    } catch {
-      throw FlagError("--listen-cipher-suites: \(error)")
+    guard settings.revocationFile.isEmpty || settings.requiresClientCertificate else {
+      throw FlagError("--client-crl-file requires --trusted-ca-file")
     }
     return settings
   }
@@ -211,8 +217,10 @@ extension ProxyPlan {
       jobs.append { await dialing.pages.watchFiles() }
     }
     if let interval = configuration.endpointSyncInterval {
-      let sync = EndpointSync(upstream: proxy.upstream, logger: logger) {
-        makeEndpoints($0, dialing)
+      // A proxy that uses TLS never falls back to a member's unencrypted URL.
+      let usesTLS: Bool = urls.contains(where: isSecure)
+      let sync = EndpointSync(upstream: proxy.upstream, logger: logger) { advertised in
+        makeEndpoints(usesTLS ? advertised.filter(Self.isHTTPS) : advertised, dialing)
       }
       jobs.append { await sync.run(every: interval) }
     }
@@ -245,8 +253,10 @@ extension ProxyPlan {
 
   /// Whether connections to the server at this address are encrypted.
   private func isSecure(_ url: String) -> Bool {
-    upstreamTLS != ClientTLSSettings() || url.lowercased().hasPrefix("https://")
+    upstreamTLS != ClientTLSSettings() || Self.isHTTPS(url)
   }
+
+  private static func isHTTPS(_ url: String) -> Bool { url.lowercased().hasPrefix("https://") }
 
   /// The TLS settings of connections to the servers; nil when no connection will be encrypted. Avoids
   /// loading the system's certificate authorities without need, which takes long.

@@ -29,6 +29,12 @@ package struct GatewayPlan: ProxyService {
   package init(_ values: FlagValues) throws(FlagError) {
     source = try EndpointSource(values)
     trustedCAFile = values["trusted-ca-file"]
+    guard trustedCAFile.isEmpty || (!source.domain.isEmpty && !source.acceptsInsecure) else {
+      throw FlagError(
+        "--trusted-ca-file only verifies the endpoints of --discovery-srv without --insecure-discovery. "
+          + "Remove it: the gateway passes TLS through, and the members verify their clients"
+      )
+    }
     let retryDelay = TimeAmount(values.duration("retry-delay"))
     configuration = GatewayConfiguration(
       endpoints: try source.listed.map { text throws(FlagError) in

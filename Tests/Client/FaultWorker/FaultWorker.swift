@@ -14,7 +14,9 @@ struct FaultWorker: Sendable {
   static func main() async throws {
     let variables: [String: String] = ProcessInfo.processInfo.environment
     var configuration = ClientConfiguration(endpoints: Array(CommandLine.arguments[2...]))
-    if let directory = variables["TLS_DIRECTORY"] {
+    // A gRPC proxy beside the worker has TLS only towards the members.
+    let isPlain: Bool = configuration.endpoints.contains { $0.hasPrefix("http://") }
+    if !isPlain, let directory = variables["TLS_DIRECTORY"] {
       configuration.tls = .init(
         authoritiesFile: directory + "/ca.pem",
         certificateFile: directory + "/client.pem",

@@ -108,6 +108,36 @@ struct TLSTests {
     }
   }
 
+  @Test func aClientWithTLSNeverUsesAPlainURL() async throws {
+    let files = try TLSFolder()
+    func advertiseBoth(_ configuration: inout ServerConfiguration) {
+      configuration.listenClientURLs = ["https://127.0.0.1:0", "http://127.0.0.1:0"]
+      configuration.clientTLS.certificateFile = files.path("server.pem")
+      configuration.clientTLS.keyFile = files.path("server.key")
+    }
+    try await withMember(advertiseBoth) { member, _ in
+      let endpoints: [String] = member.clientAddresses.map { "https://\($0)" }
+      try await withClient(endpoints, \.tls, files.client()) { client in
+        let advertised: [String] = try await client.cluster.members().members.flatMap(\.clientURLs)
+        let plain: [String] = advertised.filter { $0.hasPrefix("http://") }
+        try #require(plain.count == 1 && advertised.count == 2)
+        try await client.syncMembers()
+        #expect(client.endpoints == advertised.filter { !plain.contains($0) })
+        await expectFailure(.invalidArgument) { try client.setEndpoints(plain) }
+      }
+    }
+  }
+
+  @Test func httpsEndpointsWithoutSettingsCountAsTLS() async throws {
+    let urls: [String] = ["http://a:1", "https://a:2", "a:3", "unix:///s", "unixs:///s"]
+    let secure = try Client(endpoints: ["https://127.0.0.1:1"])
+    #expect(secure.usable(advertised: urls) == ["https://a:2", "unixs:///s"])
+    await secure.close()
+    let plain = try Client(endpoints: ["127.0.0.1:1"])
+    #expect(plain.usable(advertised: urls) == urls)
+    await plain.close()
+  }
+
   @Test(arguments: ServerKind.single)
   func membersMayAskForACertificate(server: ServerKind) async throws {
     let files = try TLSFolder()

@@ -62,8 +62,9 @@ final class EndpointSet: Sendable {
   func replace(_ texts: [String]) throws(ClientError) {
     guard !texts.isEmpty else { throw .invalid("at least one endpoint is required") }
     var addresses: [EndpointAddress] = []
+    let policy: EndpointPolicy = policy
     for text in texts {
-      let address = try EndpointAddress(text, isSecure: configuration.tls != nil)
+      let address = try policy.address(text)
       if !addresses.contains(where: { $0.address == address.address }) {
         addresses.append(address)
       }
@@ -94,6 +95,9 @@ final class EndpointSet: Sendable {
   var tlsSource: TLSSource? { tls.withLock { $0 } }
   /// The argument of the last `configure`.
   var configured: [String] { state.withLock { $0.configured } }
+  var policy: EndpointPolicy {
+    EndpointPolicy(hasSettings: configuration.tls != nil, configured: configured)
+  }
   var current: [Endpoint] { state.withLock { $0.endpoints } }
   var names: [String] { state.withLock { $0.endpoints.map(\.name) } }
   /// The current endpoints, and removed ones that still have calls in flight.

@@ -10,12 +10,16 @@ import Synchronization
 /// Thread-safe. Each page takes a connection of its own.
 package final class MemberPages: Sendable {
   private let configuration: ClientConfiguration
+  private let policy: EndpointPolicy
+  private let configured: [String]
   /// Made for the first encrypted endpoint: reading the system's authorities takes long.
   private let tls = Mutex<ClientTLS?>(nil)
 
   /// Uses the TLS settings and the `connectTimeout` of the client's configuration.
   package init(as client: Client) {
     configuration = client.caller.configuration
+    policy = client.caller.endpoints.policy
+    configured = client.caller.endpoints.configured
   }
 
   /// Reads a page in at most `timeout`. Throws `ClientError` when there is none.
@@ -24,7 +28,10 @@ package final class MemberPages: Sendable {
     of endpoint: String,
     timeout: Duration
   ) async throws(ClientError) -> [UInt8] {
-    let place = try EndpointAddress(endpoint, isSecure: configuration.tls != nil)
+    let place = try policy.address(endpoint)
+    guard configured.contains(endpoint) || policy.accepts(advertised: endpoint) else {
+      throw .invalid("the URL is unencrypted, but the client uses TLS")
+    }
     let encryption = place.isSecure ? try encryption() : nil
     let host = if case .host(let host, _) = place.address { host } else { "localhost" }
     let page: [UInt8]?

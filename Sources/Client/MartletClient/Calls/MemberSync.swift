@@ -24,9 +24,10 @@ struct MemberSync {
   func sync() async throws(ClientError) {
     let scope = CallScope(caller: caller, client: nil, deadline: caller.configuration.deadline)
     let list = try await Cluster(scope: scope).members()
-    let voters: [[String]] = list.members.filter { !$0.isLearner && $0.hasStarted }.map(
-      \.clientURLs
-    )
+    let policy: EndpointPolicy = caller.endpoints.policy
+    let voters: [[String]] = list.members.filter { !$0.isLearner && $0.hasStarted }.map {
+      $0.clientURLs.filter(policy.accepts(advertised:))
+    }
     var usable = Set(caller.endpoints.current.filter(\.hasResponded).map(\.name))
     var urls = Array(voters.joined())
     await withTaskGroup(of: (String, Bool?).self) { group in

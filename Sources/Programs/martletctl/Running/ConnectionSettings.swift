@@ -38,6 +38,14 @@ struct ConnectionSettings {
   /// What the TLS flags begin with, for error messages.
   var flagPrefix = "--"
 
+  /// A flag that would have no effect on an unencrypted connection.
+  private var flagRequiringTLS: String? {
+    if !authoritiesFile.isEmpty { return "\(flagPrefix)cacert" }
+    if !certificateFile.isEmpty { return "\(flagPrefix)cert" }
+    if !serverName.isEmpty { return "--insecure-discovery=false" }
+    return mayBePlain ? nil : "\(flagPrefix)insecure-transport=false"
+  }
+
   /// Makes the client. Throws `Failure` with etcdctl's wording, for example when a file is missing.
   func client() throws -> Client {
     if certificateFile.isEmpty != keyFile.isEmpty {
@@ -52,9 +60,20 @@ struct ConnectionSettings {
       }
     }
     var configuration = ClientConfiguration(endpoints: endpoints)
-    let usesTLS =
-      !authoritiesFile.isEmpty || !certificateFile.isEmpty || skipsVerification || !mayBePlain
-      || !serverName.isEmpty
+    if let flag = flagRequiringTLS,
+      let plain = endpoints.first(where: ClientConfiguration.isUnencrypted)
+    {
+      let origin: String =
+        inlineFile.map { "; --config= ignores the configuration file \($0)" } ?? ""
+      throw Failure.badArguments(
+        "\(flag) requires TLS, but the endpoint \(plain) is unencrypted. Use https://, or remove the "
+          + "flag or its variable\(origin)"
+      )
+    }
+    // Skipping the verification asks for no protection.
+    let usesTLS: Bool =
+      flagRequiringTLS != nil
+      || (skipsVerification && !endpoints.allSatisfy(ClientConfiguration.isUnencrypted))
     if usesTLS { configuration.tls = try tls() }
     configuration.credentials = credentials
     configuration.deadline = deadline

@@ -99,7 +99,11 @@ extension Invocation {
     } catch let nothing as ClientServices.NothingFound {
       throw Failure(.error, nothing.description)
     }
-    guard !flags.bool("insecure-discovery") else { return found.map(\.url) }
+    let requiresTLS: Bool =
+      !flags.bool("insecure-discovery") || !flags.bool("insecure-transport")
+      || !flags["cacert"].isEmpty || !flags["cert"].isEmpty
+      || (flags.bool("insecure-skip-tls-verify") && found.contains(where: \.isSecure))
+    guard requiresTLS else { return found.map(\.url) }
     for endpoint in found where !endpoint.isSecure {
       Streams.warn("ignoring discovered insecure endpoint \(GoText.quoted(endpoint.url))")
     }
@@ -159,11 +163,24 @@ extension Invocation {
     return .init(username: user, password: try PasswordPrompt.once(prompt))
   }
 
-  /// The endpoints in the flags. With `--cluster`, the client URLs of all members instead.
+  /// The endpoints in the flags. With `--cluster`, the client URLs of all members instead; with TLS, the encrypted ones.
   func selectedEndpoints() async throws -> [String] {
     guard flags.bool("cluster") else { return try await endpoints() }
-    let members = try await call(API.memberList, .init(linearizable: true)).members
-    var seen: Set<String> = []
-    return members.flatMap(\.clientURLs).filter { seen.insert($0).inserted }
+    return try await withConnection { connection in
+      var urls: [String] = []
+      for member in try await connection.call(API.memberList, .init(linearizable: true)).members {
+        let usable: [String] = connection.client.usable(advertised: member.clientURLs)
+        // Omitting the member would let a check of the whole cluster pass.
+        guard !usable.isEmpty || member.clientURLs.isEmpty else {
+          throw Failure(
+            .error,
+            "this command uses TLS, but member \(GoText.quoted(member.name)) advertises only "
+              + "unencrypted URLs. Name the members in --endpoints, with --cluster=false"
+          )
+        }
+        for url in usable where !urls.contains(url) { urls.append(url) }
+      }
+      return urls
+    }
   }
 }

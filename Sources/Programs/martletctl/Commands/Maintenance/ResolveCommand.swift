@@ -23,9 +23,11 @@ enum ResolveCommand {
     guard invocation.arguments.isEmpty, !text.isEmpty else {
       throw Failure.badArguments("alarm resolve command needs --keep, and accepts no arguments")
     }
-    let roster = try await invocation.withConnection { connection in
+    let (roster, advertised) = try await invocation.withConnection { connection in
       try checkHasOneHistory(try? await connection.clusterReport())
-      return try await MemberRoster(connection)
+      let roster = try await MemberRoster(connection)
+      let urls: [String] = roster.members.flatMap { $0.member?.clientURLs ?? [] }
+      return (roster, connection.client.usable(advertised: urls))
     }
     guard let kept = try roster.member(text) else {
       throw Failure.badArguments(roster.absence(of: text))
@@ -34,7 +36,6 @@ enum ResolveCommand {
       throw Failure.badArguments("only the data of a voting member can be kept")
     }
     var seen: Set<String> = []
-    let advertised = roster.members.flatMap { $0.member?.clientURLs ?? [] }
     let endpoints = (try await invocation.endpoints() + advertised).filter {
       seen.insert($0).inserted
     }

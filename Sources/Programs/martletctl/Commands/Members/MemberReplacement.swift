@@ -136,7 +136,7 @@ struct MemberReplacement {
     }
     let usesCommandTimeout = report == nil && invocation.flags.isSet("command-timeout")
     let timeout = usesCommandTimeout ? invocation.timeout : Self.probeTimeout
-    for url in old.member?.clientURLs ?? [] {
+    for url in connection.client.usable(advertised: old.member?.clientURLs ?? []) {
       let status = try? await invocation.withConnection(to: [url]) {
         try await Connection(client: $0.client, timeout: timeout).call(API.status)
       }
