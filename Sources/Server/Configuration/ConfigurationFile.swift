@@ -11,6 +11,8 @@ enum ConfigurationFile {
     var values: [(flag: ServerFlag, text: String, line: Int?)] = []
     /// Keys that are not the name of a flag.
     var unknownKeys: [String] = []
+    /// The values of those keys, and of the keys in a misspelled section.
+    var ignored: [IgnoredSetting] = []
     /// Keys that are repeated further down in the file, where the last value counts.
     var overruledKeys: [String] = []
   }
@@ -46,6 +48,7 @@ enum ConfigurationFile {
     for entry in YAMLFile.entries(mapping) {
       guard let section = sections[entry.key] ?? sections[entry.key.lowercased()] else {
         try content.add(entry.key, entry, label: entry.key, path: path)
+        content.ignoreIfSection(entry, path: path)
         continue
       }
       if entry.value.isNull { continue }
@@ -53,12 +56,9 @@ enum ConfigurationFile {
         throw failure(path, "\(entry.key) must be a mapping of keys to values", line: entry.line)
       }
       for inner in YAMLFile.entries(entries) {
-        try content.add(
-          section[inner.key] ?? section[inner.key.lowercased()] ?? "",
-          inner,
-          label: "\(entry.key).\(inner.key)",
-          path: path
-        )
+        let name: String? = section[inner.key] ?? section[inner.key.lowercased()]
+        try content.add(name, inner, label: "\(entry.key).\(inner.key)", path: path)
+        if name == nil { content.ignore(inner, in: section, named: entry.key, path: path) }
       }
     }
     return content
@@ -124,19 +124,59 @@ enum ConfigurationFile {
 }
 
 extension ConfigurationFile.Content {
+  /// Records the keys of a section whose name is misspelled.
+  fileprivate mutating func ignoreIfSection(_ entry: YAMLFile.Entry, path: String) {
+    let sections: [String: [String: String]] = ConfigurationFile.sections
+    guard let mapping = entry.value.mapping,
+      let name = NearestName.find(misspelled: entry.key, among: sections.keys.sorted()),
+      let section = sections[name]
+    else { return }
+    for inner in YAMLFile.entries(mapping) {
+      ignore(inner, in: section, named: entry.key, path: path)
+    }
+  }
+
+  /// Records a key that has no effect in its section. It may be a misspelled key, or the name of a flag.
+  fileprivate mutating func ignore(
+    _ entry: YAMLFile.Entry,
+    in section: [String: String],
+    named name: String,
+    path: String
+  ) {
+    var keys: [String: String] = section
+    keys["ca-file"] = section["trusted-ca-file"]
+    let key: String? = NearestName.find(misspelled: entry.key, among: keys.keys.sorted())
+    let meaning: String = key.flatMap { keys[$0] } ?? entry.key
+    ignore(entry, meaning: meaning, label: "\(name).\(entry.key)", path: path)
+  }
+
+  private mutating func ignore(
+    _ entry: YAMLFile.Entry,
+    meaning: String,
+    label: String,
+    path: String
+  ) {
+    guard !entry.value.isNull else { return }
+    let items: [String] = entry.value.list?.compactMap(\.text) ?? []
+    let text: String = entry.value.text.map(YAMLFile.bool) ?? items.joined(separator: ",")
+    ignored.append(IgnoredSetting(name: label, meaning: meaning, text: text, file: path))
+  }
+
+  /// `name` is nil for an unknown key of a section.
   fileprivate mutating func add(
-    _ name: String,
+    _ name: String?,
     _ entry: YAMLFile.Entry,
     label: String,
     path: String
   ) throws(ConfigurationError) {
-    guard let flag = FlagTable.flag(name) ?? FlagTable.flag(name.lowercased()) else {
+    guard let flag = name.flatMap({ FlagTable.flag($0) ?? FlagTable.flag($0.lowercased()) }) else {
       // A typographic dash or blank can make an unknown key look like a flag's name. That is an
       // error, because unknown keys are merely ignored.
       if let objection = TypographicMark.objection(anywhereIn: entry.key) {
         throw ConfigurationFile.failure(path, "\(label): \(objection)", line: entry.line)
       }
       unknownKeys.append(label)
+      if let name { ignore(entry, meaning: name, label: label, path: path) }
       return
     }
     if case .command = flag.kind {

@@ -76,6 +76,7 @@ struct ConfigurationLoader {
   private var isInImage: Bool = false
   private var notices: [ConfigurationNotice] = []
   var given: [String: (text: String, source: Source)] = [:]
+  var ignored: [IgnoredSetting] = []
 
   /// Reads everything and checks it. With `hasOwnLayout`, the paths and addresses of Bitnami's image never apply.
   static func load(
@@ -103,9 +104,7 @@ struct ConfigurationLoader {
       unused = try loader.take(unused, from: bitnami, hasFile: file != nil)
       try loader.chooseDirectory(in: container)
     }
-    for variable in unused where variable != "ETCD_UNSUPPORTED_ARCH" {
-      loader.note(variable, "environment variable is unknown and ignored")
-    }
+    loader.ignore(unknown: unused, in: environment, file: file)
     var chosen = Set(loader.given.keys)
     var changed: SavedSettings?
     if let settings {
@@ -122,9 +121,16 @@ struct ConfigurationLoader {
     } else if let container {
       try loader.fillInAddresses(of: container, bitnami, hasFile: file != nil)
     }
-    try loader.takeRootPassword(bitnami, mayJoin: hasOwnLayout && settings == nil)
-    try loader.takeProtection(variables, bitnami, unused: unused, file: file)
+    if !SavedSettings(dataDirectory: loader.dataDirectory).hasData { try bitnami.checkRecovery() }
     var errors: ConfigurationErrors = loader.applyAll()
+    errors.attempt(
+      try loader.takeRootPassword(
+        bitnami,
+        isInImage: loader.isInImage && !hasOwnLayout,
+        mayJoin: hasOwnLayout && settings == nil
+      )
+    )
+    errors.attempt(try ProtectionRules(loader.configuration).check(ignored: loader.ignored))
     errors.attempt(try loader.fillIn())
     loader.configuration.noteRestatedDefaults(among: chosen)
     errors.attempt(try loader.configuration.validate())
@@ -185,6 +191,7 @@ struct ConfigurationLoader {
       let hint = NearestName.hint(for: key, among: FlagTable.names)
       note(key, "configuration file key is unknown and ignored.\(hint)")
     }
+    ignored += content.ignored
     // Otherwise the data would be in the working directory, and not on the volume that was meant for it.
     let usesNamedDirectory: Bool =
       given["data-dir"] == nil && !SavedSettings(dataDirectory: dataDirectory).hasData
@@ -192,8 +199,9 @@ struct ConfigurationLoader {
     if usesNamedDirectory, flags.isSet("data-dir") {
       given["data-dir"] = (flags["data-dir"], .flag)
     }
-    for (name, _) in flags.given where !exempt.contains(name) {
+    for (name, text) in flags.given where !exempt.contains(name) {
       note("--\(name)", "flag is ignored because a configuration file is used")
+      ignored.append(IgnoredSetting(name: "--\(name)", meaning: name, text: text, file: path))
     }
     for (flag, variable, text) in variables.values where flag.name != "config-file" {
       // Bitnami's scripts write this variable into their file.
@@ -203,6 +211,7 @@ struct ConfigurationLoader {
         take(text, for: known, from: variable)
       } else {
         note(variable, "environment variable is ignored because a configuration file is used")
+        ignored.append(IgnoredSetting(name: variable, meaning: flag.name, text: text, file: path))
       }
     }
   }

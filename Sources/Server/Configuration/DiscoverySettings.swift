@@ -16,7 +16,7 @@ public struct DiscoverySettings: Hashable, Sendable {
   /// Idle time after which a connection is pinged, and how long the acknowledgement may take.
   public var keepaliveTime: Duration = .seconds(2)
   public var keepaliveTimeout: Duration = .seconds(6)
-  /// Whether addresses without a scheme are used without TLS.
+  /// Whether addresses without a scheme are used without TLS, unless a certificate or authorities are given.
   public var isPlain = true
   /// Whether the service's certificate is accepted without being verified.
   public var skipsVerification = false
@@ -33,6 +33,13 @@ public struct DiscoverySettings: Hashable, Sendable {
 
   /// Whether founders are looked up at a discovery service.
   package var isUsed: Bool { !endpoints.isEmpty || !token.isEmpty }
+
+  /// A flag that would have no effect on an unencrypted connection.
+  fileprivate var flagRequiringTLS: String? {
+    if !authoritiesFile.isEmpty { return "--discovery-cacert" }
+    if !certificateFile.isEmpty { return "--discovery-cert" }
+    return isPlain ? nil : "--discovery-insecure-transport=false"
+  }
 }
 
 /// Discovery settings that were checked.
@@ -74,7 +81,7 @@ package struct DiscoveryPlan: Hashable, Sendable {
     }
     var urls: [ServerURL] = []
     for endpoint in settings.endpoints {
-      let scheme = settings.isPlain ? "http" : "https"
+      let scheme = settings.flagRequiringTLS == nil ? "http" : "https"
       do {
         urls.append(
           try ServerURL(endpoint.contains("://") ? endpoint : "\(scheme)://\(endpoint)")
@@ -82,6 +89,12 @@ package struct DiscoveryPlan: Hashable, Sendable {
       } catch {
         throw .invalid("--discovery-endpoints: \(error).")
       }
+    }
+    if let flag = settings.flagRequiringTLS, let url = urls.first(where: { !$0.isSecure }) {
+      throw .invalid(
+        "\(flag) requires TLS, but the discovery endpoint \(url) is unencrypted. Use an https URL, "
+          + "or remove the flag."
+      )
     }
     self.settings = settings
     self.urls = urls

@@ -91,7 +91,7 @@ extension ServerConfiguration {
 }
 
 extension ResolvedConfiguration {
-  /// Warnings for the operator about addresses whose TLS settings have no effect or are unusual.
+  /// Warnings about the listeners without TLS that `ProtectionRules` permits, and about a needless flag.
   package var transportSecurityWarnings: [String] {
     let tls = source.clientTLS
     var warnings: [String] = []
@@ -105,20 +105,6 @@ extension ResolvedConfiguration {
     }
     if tls.isAutomatic, tls.hasFiles {
       warnings.append("--auto-tls is ignored because --cert-file and --key-file are given")
-    }
-    if security != nil, tls.requiresClientCertificate, tls.trustedCAFile.isEmpty {
-      warnings.append(
-        "--client-cert-auth without --trusted-ca-file: client certificates are verified against "
-          + "the system's trusted CAs"
-      )
-    }
-    if let security, !security.requiresClientCertificate,
-      !tls.revocationFile.isEmpty || !tls.allowedClientHostNames.isEmpty
-    {
-      warnings.append(
-        "--client-crl-file and --client-cert-allowed-hostname require --client-cert-auth or "
-          + "--trusted-ca-file: client certificates are not requested"
-      )
     }
     return warnings
   }

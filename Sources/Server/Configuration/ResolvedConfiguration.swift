@@ -59,6 +59,8 @@ extension ServerConfiguration {
       return try resolveKeepingOldAccess(adoption)
     }
     try checkSingleFlags()
+    let protection = ProtectionRules(self)
+    try protection.checkPorts()
     let clientListeners = try Self.listeners(listenClientURLs, of: "listen-client-urls")
     let httpListeners =
       try listenClientHTTPURLs.isEmpty
@@ -80,7 +82,9 @@ extension ServerConfiguration {
     // A member with data uses the membership on disk and ignores the bootstrap flags.
     let hasData: Bool = DataDirectory.hasData(path: dataDirectoryPath)
     if !hasData { try rejectV2Discovery() }
-    if !hasData, try discoveryPlan() == nil, discoverySRV.isEmpty { _ = try founders() }
+    if !hasData, try discoveryPlan() == nil, discoverySRV.isEmpty {
+      try protection.check(founders: founders().all)
+    }
     var source = self
     source.maxRequestBytes = min(maxRequestBytes, Bound.requestBytesMax)
     let keyring = encryptionKeyFile.isEmpty ? nil : Keyring(path: encryptionKeyFile)

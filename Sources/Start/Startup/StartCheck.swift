@@ -18,6 +18,7 @@ package struct StartCheck {
   private var warnings: [String] = []
   private var unchecked: [String] = []
   private var dependsOnPeers: Bool = false
+  private var dependsOnUsers: Bool = false
 
   /// A check that has ended before it could look at the member's files.
   package init(failing error: any Error) {
@@ -72,6 +73,11 @@ package struct StartCheck {
     }
     if !configuration.source.backupURL.isEmpty {
       unchecked.append("whether the backup can be written; the member starts either way")
+    }
+    if let problem = configuration.source.rootPasswordProblem {
+      dependsOnUsers = true
+      unchecked.append("whether the cluster has enabled authentication")
+      warnings.append("unless authentication is enabled, the start fails: \(problem)")
     }
     if configuration.source.managed != nil {
       unchecked.append("the certificates, which a managed member issues itself")
@@ -190,6 +196,7 @@ package struct StartCheck {
   private var summary: String {
     guard passes else { return "A start would fail." }
     let action: String = outline?.summary ?? ""
+    if dependsOnUsers { return "A start needs authentication to be enabled: \(action)." }
     return "A start \(dependsOnPeers ? "depends on the peers" : "would succeed"): \(action)."
   }
 

@@ -27,7 +27,7 @@ extension StartFlags {
     isStandby = !source.standbyOf.isEmpty
     isReachableByOthers = [configuration.peerListeners, configuration.advertisePeerURLs].allSatisfy
     {
-      $0.contains { !$0.isUnixSocket && (try? MemberAddress($0.host))?.isLoopback != true }
+      $0.contains { !$0.isLocal }
     }
     hasEncryptionKey = configuration.keyring != nil
     hasInventedNames = !source.discoverySRV.isEmpty
@@ -35,8 +35,9 @@ extension StartFlags {
     if let discovered {
       source.initialCluster = discovered
       if let plan = try source.discoveryPlan() { source.initialClusterToken = plan.settings.token }
+      try ProtectionRules(source).check(founders: source.founders().all)
     }
-    initialCluster = discovered == nil ? try? source.founders().all : try source.founders().all
+    initialCluster = try? source.founders().all
     guard !joins, let initialCluster else { return }
     founding = try? MemberTable(founding: initialCluster, token: source.initialClusterToken)
   }

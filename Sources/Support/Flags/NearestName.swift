@@ -18,6 +18,18 @@ package enum NearestName {
     return best?.name
   }
 
+  /// The candidate that `word` almost certainly stands for: apart from case, hyphens and underscores, they differ by
+  /// at most one change. The first of several such, unless a later one needs no change.
+  package static func find(misspelled word: String, among candidates: [String]) -> String? {
+    func letters(_ text: String) -> [UInt8] {
+      Array(text.lowercased().filter { $0 != "-" && $0 != "_" }.utf8)
+    }
+    let written: [UInt8] = letters(word)
+    guard written.count <= lengthMax else { return nil }
+    return candidates.first { letters($0) == written }
+      ?? candidates.first { distance(letters($0), written) == 1 }
+  }
+
   /// ` Did you mean ...?`, with a space in front, to be appended to an error message; empty when no
   /// name is near.
   package static func hint(

@@ -219,7 +219,11 @@ def test_the_martlet_image(release, host, tmp_path):
     assert image.settings["Env"][1:] == re.findall(r"\nENV (.*)", stage)
     place, = image.settings["Volumes"]
     output("cp", "--archive", f"{image.files}{place}", tmp_path / "volume")
-    assert_keeps_data(lambda: Container(image, host, volumes={place: tmp_path / "volume"}),
+    refused = Container(image, host).start(wait=False).server
+    refused.wait_for("ALLOW_NONE_AUTHENTICATION=yes")
+    assert refused.process.wait(60) == 1
+    consent = {"ALLOW_NONE_AUTHENTICATION": "yes"}
+    assert_keeps_data(lambda: Container(image, host, env=consent, volumes={place: tmp_path / "volume"}),
                       f"martletctl --endpoints {host.address}:2379")
     assert "martlet Version" in Container(image, host, "--version").run()
 

@@ -7,6 +7,7 @@ import shutil
 import socket
 
 import pytest
+from certificates import Authority
 from harness import Cluster, Member, free_port
 from managed import ManagedCluster
 from seeds import make_seed
@@ -75,7 +76,8 @@ def test_overlapping_listeners_and_unusable_outputs(tmp_path):
             member.flags = [flag]
             starts.refusal(member)
         for side, automatic in (("client", "--auto-tls"), ("peer", "--peer-auto-tls")):
-            member.flags = [automatic, f"--listen-{side}-urls=https://127.0.0.1:{free_port()}", f"--{side}-crl-file={tmp_path}/missing"]
+            member.flags = [automatic, f"--listen-{side}-urls=https://127.0.0.1:{free_port()}", f"--{side}-crl-file={tmp_path}/missing",
+                            f"{automatic.removesuffix('auto-tls')}trusted-ca-file={Authority(tmp_path).certificate}"]
             assert "missing" in str(starts.check(member)["errors"])
             starts.refusal(member)
         member.flags = ["--force-new-cluster"]

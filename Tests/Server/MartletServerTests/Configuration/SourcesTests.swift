@@ -160,8 +160,8 @@ struct ConfigurationFileTests {
 
   @Test("an unknown key is noted, with the name that was meant")
   func unknownKey() throws {
-    let loaded = try load(yaml: "nmae: x\nclient-transport-security: {cret-file: y}")
-    #expect(loaded.notices.map(\.setting) == ["nmae", "client-transport-security.cret-file"])
+    let loaded = try load(yaml: "nmae: x\nclient-transport-security: {colour: y}")
+    #expect(loaded.notices.map(\.setting) == ["nmae", "client-transport-security.colour"])
     #expect(loaded.notices.first?.message.contains("Did you mean name?") == true)
   }
 
