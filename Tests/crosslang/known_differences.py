@@ -153,6 +153,11 @@ DIFFERENCES = [
     Difference(
         "a password with a zero byte", "accepted", "rejected", "the bcrypt library would ignore the rest",
         lambda call, ours, theirs: "a password cannot contain a zero byte" in ours.text),
+    Difference(
+        "a login of a user who was created with an empty password", "accepted", "rejected",
+        "an unset variable would let anybody in",
+        lambda call, ours, theirs: (call.method.name == "Authenticate" and not call.messages[0].password
+                                    and theirs.succeeded and "authentication failed" in ours.text)),
 ]
 
 

@@ -24,6 +24,20 @@ package struct RootPassword: Hashable, Sendable, CustomStringConvertible {
         "the root password in \(origin) must have 1 to \(Bcrypt.passwordBytesMax) bytes, and no zero byte."
       )
     }
+    let text = String(decoding: bytes, as: UTF8.self)
+    let defect: String? =
+      if text.last?.isWhitespace == true {
+        "ends with white space"
+      } else if text.first?.isWhitespace == true {
+        "begins with white space"
+      } else {
+        text.contains(where: \.isNewline) ? "has several lines" : nil
+      }
+    if let defect {
+      throw .invalid(
+        "the root password in \(origin) \(defect). Remove everything but the password itself."
+      )
+    }
     self.bytes = bytes
     description = origin
   }

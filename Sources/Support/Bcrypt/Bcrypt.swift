@@ -3,7 +3,8 @@ import Glibc
 
 /// Hashes of passwords, by the system's libcrypt.
 package enum Bcrypt {
-  /// The number of bytes of a password that count. The rest is ignored, as in etcd 3.4.
+  /// The number of bytes of a password that count. A longer one cannot be set, but one from etcd 3.4 or an earlier release
+  /// still logs in.
   package static let passwordBytesMax = 72
   package static let saltBytes = 16
 

@@ -74,7 +74,8 @@ public struct Auth: Sendable {
 
   // MARK: Users
 
-  /// Creates a user without roles. With a nil `password`, the user authenticates only by certificate. Throws `userExists` or
+  /// Creates a user without roles. With a nil `password`, the user authenticates only by certificate. An empty
+  /// password never logs in, and one of more than 72 bytes is rejected. Throws `userExists` or
   /// `userNameEmpty`.
   public func addUser(_ name: String, password: String?) async throws(ClientError) {
     var request = Etcdserverpb.AuthUserAddRequest(name: name, password: password ?? "")

@@ -126,8 +126,14 @@ struct PodStart: Sendable {
       .configuration
     configuration.runsInPod = true
     if disablesBackup { configuration.backupURL = "" }
-    configuration.rootPassword = try rootPassword()
     let hasJoined: Bool = if case .join = how { true } else { volume.memberID == volume.id }
+    do throws(ConfigurationError) {
+      configuration.rootPassword = try rootPassword()
+    } catch {
+      // A cluster that already has its users does not need the password.
+      guard files.hasData || hasJoined else { throw error }
+      configuration.rootPasswordProblem = error.message
+    }
     guard hasJoined else {
       if !command.isManaged { configuration.initialClusterToken = "\(volume.id)" }
       return configuration
@@ -143,7 +149,7 @@ struct PodStart: Sendable {
     return configuration
   }
 
-  func rootPassword() throws -> RootPassword? {
+  func rootPassword() throws(ConfigurationError) -> RootPassword? {
     let path: String = command.flags["root-password-file"]
     return path.isEmpty ? command.server.rootPassword : try RootPassword(file: path)
   }

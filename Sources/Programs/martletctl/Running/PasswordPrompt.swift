@@ -41,10 +41,22 @@ enum PasswordPrompt {
     return RawText.text(line)
   }
 
+  /// White space around a password from a file or a pipe is a mistake that nobody sees.
+  private static func storedPassword() throws -> String {
+    let line: String = try nextLine()
+    guard line.first?.isWhitespace != true, line.last?.isWhitespace != true else {
+      throw Failure.badArguments(
+        "the password begins or ends with white space; remove that, or omit --interactive=false "
+          + "and give the password twice"
+      )
+    }
+    return line
+  }
+
   /// Reads a new password for a user. It is asked for twice, or, when `isInteractive` is false, read
   /// from one line without a prompt.
   static func new(for user: String, isInteractive: Bool) throws -> String {
-    guard isInteractive else { return try nextLine() }
+    guard isInteractive else { return try storedPassword() }
     let first = try ask("Password of \(user): ")
     guard !first.isEmpty else { throw Failure.badArguments("empty password") }
     let second = try ask("Type password of \(user) again for confirmation: ")

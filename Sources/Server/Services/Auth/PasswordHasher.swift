@@ -40,9 +40,9 @@ package final class PasswordHasher: Sendable {
   }
 
   /// Whether `password` matches `hash`, computed on the calling thread. Without a hash this takes
-  /// as long and returns false.
+  /// as long and returns false. An empty password matches nothing, although imported users may have its hash.
   func matches(_ password: [UInt8], _ hash: [UInt8]?) -> Bool {
-    let known = hash.flatMap { $0.isEmpty ? nil : $0 }
+    let known = hash.flatMap { $0.isEmpty || password.isEmpty ? nil : $0 }
     guard let result = Bcrypt.hash(password, as: known ?? decoy), let known else { return false }
     return Self.isEqual(result, known)
   }

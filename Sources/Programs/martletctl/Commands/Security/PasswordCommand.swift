@@ -19,9 +19,11 @@ enum PasswordCommand {
       return response
     }
     invocation.printer.confirm(response, "Password updated")
-    if password.isEmpty {
-      Streams.warnOnTerminal("Warning: the password is empty, so the user cannot log in with it")
-    }
+    if password.isEmpty { warnOfEmptyPassword() }
+  }
+
+  static func warnOfEmptyPassword() {
+    Streams.warnOnTerminal("Warning: the password is empty, so the user cannot log in with it")
   }
 
   /// Whether the server honors `martlet-require-password`. etcd and its proxy do not, and have no reports either.

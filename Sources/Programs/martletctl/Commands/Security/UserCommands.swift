@@ -105,6 +105,7 @@ enum UserCommands {
     try RawText.requireUTF8(request.password, "password")
     let response = try await invocation.call(API.userAdd, request)
     invocation.printer.confirm(response, "User \(request.name) created")
+    if request.password.isEmpty, request.options == nil { PasswordCommand.warnOfEmptyPassword() }
   }
 
   private static func delete(_ invocation: Invocation) async throws {
