@@ -37,6 +37,8 @@ package struct KnownMembers: Equatable, Sendable {
     ]
   }
 
+  package var isRemoved: Bool { table.isRemoved(memberID) }
+
   /// Whether another member could lead, and so provide the data.
   package var hasVotingPeer: Bool { table.voters.contains { $0.id != memberID } }
 

@@ -4,6 +4,7 @@ import MartletMember
 import MartletRepair
 import MartletServices
 import MartletStandby
+import MartletStartup
 import MartletTelemetry
 import MartletThreads
 import Synchronization
@@ -16,6 +17,7 @@ final class MemberSupervisor: Sendable {
   let bound: ClientListeners.Bound
 
   private let logger: Logger
+  private let erasure: KeyErasure
   /// Nil while the member restarts, and after a restart has failed.
   private let current: Mutex<ServingMember?>
   private let wasRemoved = Atomic<Bool>(false)
@@ -34,8 +36,16 @@ final class MemberSupervisor: Sendable {
       levelControl: levelControl,
       whenOpen: whenOpen
     )
-    let first = try await launcher.launch(after: nil)
+    let erasure = KeyErasure(configuration, logger: logger)
+    let first: ServingMember
+    do {
+      first = try await launcher.launch(after: nil)
+    } catch StartError.removed {
+      await erasure.run()
+      throw StartError.removed
+    }
     self.logger = logger
+    self.erasure = erasure
     bound = first.bound
     current = Mutex(first)
     let again = launcher.binding(first.bound)
@@ -52,9 +62,11 @@ final class MemberSupervisor: Sendable {
   /// Ends a repair in progress, which the next start resumes, or stops the member in order.
   func stop() async {
     await supervision.stop()
-    guard let member = current.withLock({ $0.take() }) else { return }
-    await member.stop()
-    if member.runtime.member.isRemoved { wasRemoved.store(true, ordering: .releasing) }
+    if let member = current.withLock({ $0.take() }) {
+      await member.stop()
+      if member.runtime.member.isRemoved { wasRemoved.store(true, ordering: .releasing) }
+    }
+    if isRemoved { await erasure.run() }
   }
 
   private func supervise(_ launcher: MemberLauncher) async {

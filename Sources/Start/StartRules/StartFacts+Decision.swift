@@ -57,6 +57,12 @@ extension StartFacts {
 
   private func restart(_ plan: StartPlan) throws(Refusal) -> StartStep {
     var plan: StartPlan = plan
+    // The store and the log lack a removal that only the peers have confirmed.
+    if let members = directory.members, members.isRemoved, members.memberID == plan.owner.memberID,
+      members.table.clusterID == plan.owner.clusterID
+    {
+      throw .removed
+    }
     if known?.hasVotingPeer == true { try checkPeerCertificate() }
     if flags.forcesNewCluster, directory.stateFiles.contains(.forcedNewCluster),
       hasSameFiles != false

@@ -35,11 +35,18 @@ extension AdminFile {
     comment(after: Self.directoryMark).flatMap { isOwn($0) ? nil : $0 }
   }
 
-  func isOwn(_ directory: String) -> Bool {
-    var own = stat()
+  func isOwn(_ directory: String) -> Bool { Self.isSame(dataDirectory, directory) }
+
+  /// Whether the member in `dataDirectory` was the last to write the file.
+  static func isWritten(at path: String, from dataDirectory: String) -> Bool {
+    comment(after: directoryMark, in: path).map { isSame($0, dataDirectory) } ?? false
+  }
+
+  private static func isSame(_ directory: String, _ otherDirectory: String) -> Bool {
+    var one = stat()
     var other = stat()
-    return stat(dataDirectory, &own) == 0 && stat(directory, &other) == 0
-      && (own.st_dev, own.st_ino) == (other.st_dev, other.st_ino)
+    return stat(directory, &one) == 0 && stat(otherDirectory, &other) == 0
+      && (one.st_dev, one.st_ino) == (other.st_dev, other.st_ino)
   }
 
   /// A directory keeps its file when it begins a new cluster, as by a promotion.
@@ -61,7 +68,9 @@ extension AdminFile {
     return (try? DataDirectory.identity(at: other))?.memberID == own.memberID
   }
 
-  func comment(after mark: String) -> String? {
+  func comment(after mark: String) -> String? { Self.comment(after: mark, in: path) }
+
+  private static func comment(after mark: String, in path: String) -> String? {
     let lines = ((try? EditedFile.lenientText(path)) ?? "").split(whereSeparator: \.isNewline)
     return lines.first { $0.hasPrefix(mark) }.map { String($0.dropFirst(mark.count)) }
   }

@@ -2,6 +2,7 @@ import MartletConfiguration
 import MartletCrypto
 import MartletFiles
 import MartletProto
+import MartletRepair
 import MartletTLS
 
 /// The authorities in a member's directory `tls`. The methods block on the disk.
@@ -31,6 +32,13 @@ struct AuthorityFile {
   }
 
   init(reading files: ManagedFiles) throws(TLSError) {
+    let directory: String = Files.parent(of: files.directory)
+    guard KnownMembers(dataDirectory: directory)?.isRemoved != true else {
+      throw .failed(
+        "the member in \(directory) was removed from its cluster, and issues no certificates; use "
+          + "the data directory of a current voter"
+      )
+    }
     if let bytes = try? Files.read(files.authorities, bytesMax: Self.bytesMax),
       Digest.of(bytes.dropLast(Self.checksumBytes), .sha256) == bytes.suffix(Self.checksumBytes),
       let message = try? Martletpb.MemberCredentials(decoding: bytes.dropLast(Self.checksumBytes))
