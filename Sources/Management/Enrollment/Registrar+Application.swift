@@ -1,5 +1,6 @@
 import MartletAuth
 import MartletBase
+import MartletInternalProto
 import MartletMember
 package import MartletProto
 import MartletRPC
@@ -25,7 +26,7 @@ extension Registrar {
   package var ownActor: Martletpb.Actor { Martletpb.Actor(member: renewer.certificates.name) }
 
   /// `current` with the trusted authorities, and with a new certificate if its own is missing, due, revoked or from another
-  /// authority. If that needs a user who does not exist, the user is created with access to `prefix`.
+  /// authority. If that needs a user who has never existed, the user is created with access to `prefix`.
   package func renewing(
     _ current: ApplicationCredentials,
     user: String,
@@ -60,11 +61,12 @@ extension Registrar {
       )
   }
 
-  /// Leaves a user or a role that exists as the administrator has made it.
+  /// Leaves a user or a role that exists as the administrator has made it, and does not bring back a user who was deleted.
   private func create(user: String, prefix: [UInt8]) async {
     let name = AuthName(user.utf8)
     let auth = member.status.auth.current
-    guard auth.user(name) == nil else { return }
+    let hasExisted: Bool = log.table.certificates.contains { $0.user == user && !$0.isDiscovered }
+    guard auth.user(name) == nil, !hasExisted else { return }
     var requests: [(ReplicatedOperation, any Message)] = []
     if auth.role(name) == nil {
       let permission = Authpb.Permission(

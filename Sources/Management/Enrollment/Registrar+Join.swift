@@ -92,7 +92,7 @@ extension Registrar {
 
   private func checkIsValid(_ invitation: Invitation) throws(RPCStatus) {
     let table = log.table
-    if table.isRevoked(token: invitation.memberID.rawValue) {
+    if table.isRevoked(token: invitation.memberID.rawValue, auth: member.status.auth.current) {
       throw RPCStatus(
         .permissionDenied,
         "the token has been revoked. Get a new one from `martletctl member invite`"

@@ -13,7 +13,7 @@ import MartletThreads
 // The lists of certificates and tokens, and their revocation. The member must have caught up with a quorum.
 extension Registrar {
   private static let serialDigitsMin = 8
-  private static let userBytesMax = 256
+  static let userBytesMax = 256
 
   package func certificates() async throws(RPCStatus) -> Martletpb.ListCertificatesResponse {
     _ = try await recordedAuthorities()

@@ -75,11 +75,7 @@ final class RegistrarService: EnrollmentService {
     guard let registrar = loop.shared.registrar else { return call.finish(Registrar.unmanaged) }
     loop.running.keep(call) { $0.isRoot }
     guard call.isActive else { return }
-    let user = (try? loop.callers.caller(of: call)).map { String(decoding: $0.name, as: UTF8.self) }
-    let actor = Martletpb.Actor(
-      user: user ?? call.peerCommonName ?? "",
-      serial: call.peerSerial ?? ""
-    )
+    let actor: Martletpb.Actor = loop.callers.actor(of: call)
     respondLater(call) { [member = loop.shared.local] () async throws(RPCStatus) -> Response in
       if let failure = await member.linearizableReadFailure() { throw RPCStatus(failure) }
       // The call has been ended by now if its user has lost the role, but the task continues.

@@ -71,6 +71,54 @@ struct CredentialTableTests {
     )
   }
 
+  private func users(administrators: [String], others: [String]) throws -> AuthState {
+    var auth = AuthState()
+    for name in administrators + others {
+      try auth.addUser(AuthName(name.utf8), passwordHash: [], hasNoPassword: true)
+    }
+    for name in administrators { try auth.grantRole(AuthState.root, to: AuthName(name.utf8)) }
+    return auth
+  }
+
+  @Test func theCertificatesOfDeletedUsersAreOverdue() throws {
+    var cluster = try Cluster()
+    let records = [
+      certificate("a", user: "gone"), certificate("b"), certificate("c", user: "root"),
+      certificate("d", user: "never", isDiscovered: true),
+    ]
+    cluster.apply(.init(certificates: records))
+    let auth = try users(administrators: [], others: ["u"])
+    #expect(cluster.table.overdueRevocations(auth: auth, now: 100, of: "u").isEmpty)
+    #expect(cluster.table.overdueRevocations(auth: auth, now: 1001).isEmpty)
+    for change in cluster.table.overdueRevocations(auth: auth, now: 100) { cluster.apply(change) }
+    #expect(records.map(cluster.rejects) == [true, false, false, false])
+    #expect(cluster.table.overdueRevocations(auth: auth, now: 100).isEmpty)
+  }
+
+  @Test func theTokensOfFormerAdministratorsAreOverdue() throws {
+    var cluster = try Cluster()
+    for (id, issuer) in zip(UInt64(1)..., ["gone", "demoted", "alice", "root", ""]) {
+      cluster.apply(.init(token: .init(id: id, expires: 1000, issuer: .init(user: issuer))))
+    }
+    let auth = try users(administrators: ["alice"], others: ["demoted"])
+    let ids: ClosedRange<UInt64> = 1...5
+    #expect(ids.filter { cluster.table.isRevoked(token: $0, auth: auth) } == [1, 2])
+    for change in cluster.table.overdueRevocations(auth: auth, now: 100) { cluster.apply(change) }
+    #expect(ids.filter { cluster.table.isRevoked(token: $0) } == [1, 2])
+  }
+
+  @Test func aDeletionRevokesByNameUnlessThatWouldPreventIt() throws {
+    var cluster = try Cluster()
+    cluster.apply(.init(certificates: [certificate("a")]))
+    let auth = try users(administrators: ["root", "u"], others: [])
+    func revoked(deleting user: String, serial: String = "other") -> String? {
+      cluster.table.revocation(deleting: user, by: .init(serial: serial), auth: auth)?.revokedUser
+    }
+    #expect(revoked(deleting: "u") == "u")
+    #expect(revoked(deleting: "u", serial: "a") == nil)
+    #expect(revoked(deleting: "root") == nil && revoked(deleting: "missing") == nil)
+  }
+
   @Test func revokingAUserCoversExistingCertificatesWhateverTheClocksSay() throws {
     var cluster = try Cluster()
     let ahead = certificate("a", issued: 500)

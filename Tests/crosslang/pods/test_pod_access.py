@@ -6,6 +6,7 @@ import pytest
 import yaml
 from certificates import Authority
 from support import fixtures
+from support.credentials import files_with
 from support.kube import fixtures as kube
 from support.kube.application import Application
 from support.kube.release import Release
@@ -40,6 +41,10 @@ def test_the_client_secret(api, kubernetes):
         release.lose_volumes(0)
     assert "Healthy" in release.ctl("status")
 
+    release.ctl("user", "delete", "app")
+    kubernetes.wait("the failed renewal", lambda: any("martletctl user add" in pod.log() for pod in release.pods.values()))
+    assert "app" not in release.ctl("user", "list").split()
+
 
 @pytest.mark.exhaustive
 def test_the_certificate_of_a_former_pod_is_revoked(api, kubernetes):
@@ -60,6 +65,8 @@ def test_the_certificate_of_a_former_pod_is_revoked(api, kubernetes):
     for former in (replaced, leaving):
         former.assert_refused("", "Auth.UserList", ordinal=0)
     staying.call("Auth.UserList")
+    kubernetes.wait("the erasure", lambda: not (release.volume(2) / "data/admin.yaml").exists())
+    assert files_with([b"PRIVATE KEY"], release.volume(2)) == []
 
 
 @kube.modes("plain")
@@ -71,6 +78,15 @@ def test_a_root_password(api, kubernetes, managed):
     Application(api, release).assert_refused(refusal, "Auth.UserList", ordinal=0)
     Application(api, release, login=("root", "wrong")).assert_refused("authentication failed", "Auth.UserList")
     assert "root" in Application(api, release, login=ROOT).call("Auth.UserList").users
+
+
+@pytest.mark.exhaustive
+def test_only_a_new_cluster_needs_a_valid_root_password(api, kubernetes):
+    release = Release(kubernetes, managed=False, replicaCount=1, auth={"rbac": {"rootPassword": "password \n"}})
+    release.apply(wait=False).wait_for_reason(0, "Failed", "ends with white space")
+    for password in (ROOT[1], "password \n"):
+        release.apply(wait=False, auth={"rbac": {"rootPassword": password}}).delete(0)
+        assert "root" in Application(api, release, login=ROOT).call("Auth.UserList").users
 
 
 @pytest.mark.exhaustive

@@ -38,7 +38,8 @@ extension Registrar {
       throw refusal("the token's cluster is already managed. Replace the member instead")
     }
     _ = try await recordedAuthorities()
-    guard !log.table.isRevoked(token: invitation.memberID.rawValue) else {
+    let auth = member.status.auth.current
+    guard !log.table.isRevoked(token: invitation.memberID.rawValue, auth: auth) else {
       throw RPCStatus(
         .permissionDenied,
         "the token has been used or revoked. Get a new one from `martletctl member invite`"

@@ -106,6 +106,9 @@ package final class CredentialKeeper: Sendable {
     await tasks.attempt("reporting the progress of a rotation") { try await reportProgress() }
     await tasks.attempt("activating the new authorities") { try await activate(epochAge: epochAge) }
     await tasks.attempt("recording client certificates") { try await log.recordDiscoveries() }
+    await tasks.attempt("revoking the credentials of former users") {
+      if member.status.current.leader == member.memberID { try await log.revokeOverdue() }
+    }
   }
 
   /// Makes the table match this member's files where it is behind them: after an upgrade, `martlet init` or a restore.

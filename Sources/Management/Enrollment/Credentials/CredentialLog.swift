@@ -78,6 +78,18 @@ struct CredentialLog: Sendable {
     }
   }
 
+  /// Revokes the certificates of deleted users and the tokens of former administrators, or only those of `user`.
+  func revokeOverdue(of user: String? = nil) async throws(RPCStatus) {
+    let table = table
+    func overdue() -> [Martletpb.CredentialChange] {
+      table.overdueRevocations(auth: member.status.auth.current, now: Registrar.now, of: user)
+    }
+    guard !overdue().isEmpty else { return }
+    // The table and the users are published separately. After this, the users are not behind the table.
+    if let failure = await member.linearizableReadFailure() { throw RPCStatus(failure) }
+    for change in overdue() { try await commit(change) }
+  }
+
   /// Records the certificates that the table lacks: the one in the administrator's file, and those that clients have
   /// presented to this member.
   func recordDiscoveries() async throws(RPCStatus) {

@@ -1,6 +1,8 @@
 import Logging
 import MartletAuth
 import MartletBase
+import MartletBcrypt
+import MartletEnrollment
 import MartletInternalProto
 import MartletMVCC
 import MartletMember
@@ -139,14 +141,19 @@ final class AccountService: AuthService, @unchecked Sendable {
     _ request: IncomingMessage<Etcdserverpb.AuthUserDeleteRequest.View>,
     _ call: ServerCall
   ) {
-    propose(.authUserDelete, request.bytes, call)
+    let name = String(decoding: request.view.name, as: UTF8.self)
+    let actor: Martletpb.Actor = loop.callers.actor(of: call)
+    propose(.authUserDelete, [UInt8](request.bytes), call) { registrar async throws(RPCStatus) in
+      try await registrar.revokeCredentials(ofDeparting: name, by: actor)
+    }
   }
 
   func userGrantRole(
     _ request: IncomingMessage<Etcdserverpb.AuthUserGrantRoleRequest.View>,
     _ call: ServerCall
   ) {
-    propose(.authUserGrantRole, request.bytes, call)
+    let name = String(decoding: request.view.user, as: UTF8.self)
+    propose(.authUserGrantRole, [UInt8](request.bytes), call, empowering: name)
   }
 
   func userRevokeRole(
@@ -208,6 +215,53 @@ final class AccountService: AuthService, @unchecked Sendable {
     loop.proposals.send(operation, bytes, call)
   }
 
+  // MARK: Changes that concern certificates and join tokens
+
+  /// Proposes a request that must not make the former credentials of `user` valid again.
+  private func propose(
+    _ operation: ReplicatedOperation,
+    _ bytes: [UInt8],
+    _ call: ServerCall,
+    empowering user: String
+  ) {
+    propose(operation, bytes, call) { registrar async throws(RPCStatus) in
+      try await registrar.revokeFormerCredentials(of: user)
+    }
+  }
+
+  /// A managed member proposes the request only if `revoke` succeeds, which it runs when it has caught up with a quorum.
+  private func propose(
+    _ operation: ReplicatedOperation,
+    _ bytes: [UInt8],
+    _ call: ServerCall,
+    after revoke: @escaping @Sendable (Registrar) async throws(RPCStatus) -> Void
+  ) {
+    guard let registrar = shared.registrar else {
+      return bytes.withUnsafeBytes { propose(operation, $0, call) }
+    }
+    whenUpToDate(call) { [self] call in
+      do throws(RequestError) {
+        // The caller may have lost the role in the meantime.
+        if try loop.callers.managementAccess(of: call)?.isRoot == false { throw .permissionDenied }
+      } catch {
+        return call.finish(RPCStatus(error))
+      }
+      Task { [self, id = call.id] in
+        do throws(RPCStatus) {
+          try await revoke(registrar)
+        } catch {
+          return loop.calls.finishCall(id, error)
+        }
+        loop.eventLoop.execute { [self] in
+          if let call = loop.calls.call(id) {
+            bytes.withUnsafeBytes { propose(operation, $0, call) }
+          }
+          loop.calls.flush()
+        }
+      }
+    }
+  }
+
   // MARK: Changes with a password
 
   func userAdd(
@@ -219,12 +273,12 @@ final class AccountService: AuthService, @unchecked Sendable {
     if message.name.isEmpty { return call.finish(RPCStatus(.userEmpty)) }
     if request.view.options?.noPassword == true {
       message.options = Authpb.UserAddOptions(noPassword: true)
-      return message.encoded().withUnsafeBytes { propose(.authUserAdd, $0, call) }
+      return propose(.authUserAdd, message.encoded(), call, empowering: message.name)
     }
-    proposeHashed(.authUserAdd, [UInt8](request.view.password), call) { [message] hash in
+    withHash(of: [UInt8](request.view.password), call) { [self, message] hash, call in
       var message = message
       message.hashedPassword = hash
-      return message.encoded()
+      propose(.authUserAdd, message.encoded(), call, empowering: message.name)
     }
   }
 
@@ -252,24 +306,28 @@ final class AccountService: AuthService, @unchecked Sendable {
     to password: [UInt8],
     _ call: ServerCall
   ) {
-    guard !password.isEmpty else {
-      // As in etcd 3.5, an empty password keeps the user from logging in.
-      return message.encoded().withUnsafeBytes { propose(.authUserChangePassword, $0, call) }
-    }
-    proposeHashed(.authUserChangePassword, password, call) { hash in
+    withHash(of: password, call) { [self] hash, call in
       var message = message
       message.hashedPassword = hash
-      return message.encoded()
+      message.encoded().withUnsafeBytes { propose(.authUserChangePassword, $0, call) }
     }
   }
 
-  /// Hashes the password, and proposes the request that `encode` makes with the hash.
-  private func proposeHashed(
-    _ operation: ReplicatedOperation,
-    _ password: [UInt8],
+  /// Checks a new password, and calls `body` on the event loop with its `PasswordField`.
+  private func withHash(
+    of password: [UInt8],
     _ call: ServerCall,
-    _ encode: @escaping @Sendable (_ hash: String) -> [UInt8]
+    _ body: @escaping @Sendable (_ hash: String, ServerCall) -> Void
   ) {
+    // An empty password gets no hash, so that the user cannot log in.
+    guard !password.isEmpty else { return body("", call) }
+    guard password.count <= Bcrypt.passwordBytesMax else {
+      return call.finish(
+        .invalidArgument(
+          "etcdserver: a password cannot be longer than \(Bcrypt.passwordBytesMax) bytes"
+        )
+      )
+    }
     guard !password.contains(0) else {
       return call.finish(.invalidArgument("etcdserver: a password cannot contain a zero byte"))
     }
@@ -278,8 +336,7 @@ final class AccountService: AuthService, @unchecked Sendable {
       guard let hash = passwords.hash(password) else {
         return { $0.finish(RPCStatus(.internal, "etcdserver: failed to hash the password")) }
       }
-      let bytes = encode(PasswordField.text(of: hash))
-      return { [self] call in bytes.withUnsafeBytes { propose(operation, $0, call) } }
+      return { body(PasswordField.text(of: hash), $0) }
     }
   }
 

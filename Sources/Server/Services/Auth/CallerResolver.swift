@@ -1,6 +1,7 @@
 import MartletAuth
 import MartletBase
 import MartletMember
+import MartletProto
 import MartletRPC
 import MartletRPCServer
 import MartletReplica
@@ -95,6 +96,12 @@ final class CallerResolver {
   /// one; nil when authentication is off. Throws `.invalidAuthToken`.
   func caller(of call: ServerCall) throws(RequestError) -> AuthInfo? {
     refresh() ? try resolve(call) : nil
+  }
+
+  /// The caller as the issuer or the revoker of a credential.
+  func actor(of call: ServerCall) -> Martletpb.Actor {
+    let user: String? = (try? caller(of: call)).map { String(decoding: $0.name, as: UTF8.self) }
+    return Martletpb.Actor(user: user ?? call.peerCommonName ?? "", serial: call.peerSerial ?? "")
   }
 
   /// The user to record in the log entry of a call.
