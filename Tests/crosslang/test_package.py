@@ -218,6 +218,7 @@ PAGE = """
 dpkg --force-unsafe-io --no-triggers --install PACKAGE
 getent passwd martlet
 stat --format '%U %a' /var/lib/martlet
+test "$(stat --format %a /etc/default/martlet)" = 640
 # The programs have the names of etcd's, whose packages are gone.
 ! dpkg-query --show --showformat='${db:Status-Status}\n' etcd-server etcd-client | grep -x installed
 etcd --version
