@@ -146,7 +146,7 @@ def admin_files(world: Fleet) -> None:
 def backup(world: World, revision: int) -> None:
     """Restores on a machine that has only the target and the keys."""
     result = world.spare.run(f"martletutl backup restore {world.backup_source} --data-dir data"
-                             " && martletutl db keys --data-dir data")
+                             " --unencrypted && martletutl db keys --data-dir data")
     world.spare.erase()
     require(result.code == 0, Belief.BACKUP, f"Healthy, but the restore fails: {result.stderr}")
     lost = world.ledger.up_to(revision).keys() - set(result.stdout.encode().split())

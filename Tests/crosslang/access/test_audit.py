@@ -11,8 +11,10 @@ import re
 import shutil
 import stat
 import subprocess
+import threading
 import urllib.parse
 
+import grpc
 import pytest
 from cluster_load import eventually
 from damage import get
@@ -460,6 +462,40 @@ def test_init_saves_absolute_paths_and_all_prefixes(tmp_path):
                      "--audit-reads=/a,/b"}
 
 
+def is_executed(server: Server, key: bytes) -> bool:
+    """Sends a put that is audited, but stores nothing."""
+    with pytest.raises(grpc.RpcError) as caught:
+        server.put(key, lease=1)
+    assert caught.value.code() in (Code.NOT_FOUND, Code.RESOURCE_EXHAUSTED)
+    return caught.value.code() == Code.NOT_FOUND
+
+
+def test_load_loses_no_line(stubs, tmp_path):
+    """The pipe is read steadily, but more slowly than the lines arrive."""
+    path, copy = tmp_path / "audit.log", tmp_path / "copy"
+    os.mkfifo(path)
+    is_done = threading.Event()
+
+    def read_slowly() -> None:
+        with copy.open("wb") as output:
+            while chunk := pipe.read(1 << 16):
+                output.write(chunk)
+                is_done.wait(0.1)
+    with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb") as pipe, audited(path) as server:
+        os.set_blocking(pipe.fileno(), True)
+        reader = threading.Thread(target=read_slowly, daemon=True)
+        reader.start()
+        # Each byte takes six in the log, so some lines exceed the free part of the buffer.
+        results = [is_executed(server, b"\1" * size) for size in [200_000, 1_400_000] * 10]
+        is_done.set()
+        assert reported(server)[0] == 0 and not all(results)
+        eventually("a request", lambda: is_executed(server, b"key"))
+        server.channel.close()
+        assert server.stop() == 0
+        reader.join(60)
+    assert collections.Counter(line["event"] for line in records(copy))["write"] == sum(results) + 1
+
+
 def test_a_hung_disk_delays_no_request(stubs, tmp_path):
     """A pipe that is not read blocks the writer."""
     path = tmp_path / "audit.log"
@@ -468,10 +504,10 @@ def test_a_hung_disk_delays_no_request(stubs, tmp_path):
         os.set_blocking(pipe.fileno(), True)
         count = 0
         while not reported(server)[0]:
-            assert count < 100, "the buffer has no bound"
-            # Each byte takes six in the log.
-            failure(server.put, b"\1" * 200_000, lease=1)
-            count += 1
+            assert count < 20_000, "the buffer has no bound"
+            # Each byte takes six in the log. Requests are rejected until the write counts as hung.
+            for _ in range(20):
+                count += is_executed(server, b"\1" * (200_000 if count < 40 else 300))
         lost, reason = reported(server)
         assert "too slow" in reason
         server.channel.close()

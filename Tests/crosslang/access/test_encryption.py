@@ -206,9 +206,12 @@ def test_cluster_with_different_keys(new_key):
     cluster = Cluster("martlet", flags=flags)
     plain, first, late = cluster.members
     keys = {first: new_key(), late: new_key()}
-    for member, key in keys.items():
-        member.flags.append(flag(key))
     with cluster:
+        for member, key in keys.items():
+            member.stop()
+            member.flags.append(flag(key))
+            member.start()
+            wait_until_encrypted(member)
         late.stop()
         cluster.leader()
         written = Secrets().write(first)
@@ -376,7 +379,7 @@ def test_tools(new_key, tmp_path):
         assert "\tput\t" in utl("log", *source).stdout
         assert json.loads(utl("hashkv", *source, "-w", "json").stdout)["hash"] \
             == status[0]["HashKV"]["hash"]
-        assert "not encrypted" in utl("snapshot", "save", tmp_path / "offline.db", *source).stderr
+        utl("snapshot", "save", tmp_path / "offline.db", *source, "--unencrypted")
         written.check_files(True, data(member))
         for name in "online.db", "offline.db":
             assert written.value.encode() in (tmp_path / name).read_bytes()
@@ -464,6 +467,8 @@ def test_take_over(how, new_key):
         wait_until_encrypted(member)
         assert whole_log(member).count("are not encrypted") == 1
         assert any(written.value.encode() in file.read_bytes() for file in data(member).glob("member/wal/*.wal"))
+        for name in ("wal/0-0.wal.broken", "snap/0-0.snap.broken", "snap/db.tmp.123", "snap/tmp456"):
+            (data(member) / "member" / name).write_text(written.value)
         remedy(member, "keeps files of etcd", {"When you no longer need": Step.run})
         member.kill()
         written.check_files(True, data(member))

@@ -57,7 +57,9 @@ def test_a_managed_member_that_lacks_a_safeguard(tmp_path, flag, summary):
     value = {"encryption-key-file": make_key(tmp_path / "key"), "audit-log": tmp_path / "audit.log",
              "client-crl-file": Authority(tmp_path).revoke(), "audit-reads": "my secrets/"}[flag]
     common = [f"--audit-log={tmp_path}/audit.log"] if flag == "audit-reads" else []
-    with ManagedCluster(2, init_flags=[f"--{flag}={value}"], flags=common) as cluster:
+    with ManagedCluster(1, init_flags=[f"--{flag}={value}"], flags=common) as cluster:
+        cluster.ctl("setting", "set", "require-encryption", "false")
+        cluster.join("b")
         if flag == "audit-reads":
             assert "my secrets/" not in as_user(cluster, "status", "-w", "json").stdout
         remedy(cluster, summary, {"add this to its saved flags": Step.run,

@@ -1,6 +1,7 @@
 """`martlet adopt` converts a cluster with etcd's flags, while its clients write."""
 
 import json
+import os
 import subprocess
 
 import pytest
@@ -85,6 +86,24 @@ def test_clients_write_throughout(security, tmp_path):
             cluster.ctl("authority", "rotate")
             eventually("the rotation", lambda: all(
                 (member.data / "tls/peer-ca.pem").read_text().count("BEGIN") == 2 for member in cluster.members))
+
+
+def test_a_revoked_certificate_is_rejected_at_every_stage(tmp_path):
+    cluster = OldCluster("own", size=1)
+    member, thief = cluster.old[0], cluster.old_files("thief")
+    revocations = cluster.authority.revoke("thief")
+    member.flags.append(f"--client-crl-file={revocations}")
+    with cluster:
+        for arguments in ([], ["--finish"]):
+            assert not thief.is_accepted(member, member.old_port)
+            member.adopt(*arguments)
+            member.restart()
+            assert not thief.is_accepted(member)
+        # The list is no ignored flag, and the saved flags do not depend on its file.
+        member.stop()
+        os.unlink(revocations)
+        assert "crl" in member.fails()
+        member.start(command=member.plain_command())
 
 
 def test_self_signed_certificates_and_passwords():

@@ -225,11 +225,11 @@ def test_an_encrypted_backup_with_several_pages_of_keys(stubs, tmp_path):
         log = martletutl("log", f"--data-dir={member.directory}/data", f"--encryption-key-file={key}").stdout
     assert "\tstamp\ttime 2" in log and f"\tbeginHistory\t{objects(directory)[0].history}" in log
     assert "no key was given" in refused(url, tmp_path)
-    error = refused(url, tmp_path, f"--backup-key-file={other}")
+    error = refused(url, tmp_path, f"--backup-key-file={other}", "--unencrypted")
     assert "wrong key" in error and "no point can be restored" in error
     assert "objects need this key" in backup("verify", f"--from={url}", check=False).stdout
     source = (f"--from={url}", f"--backup-key-file={other},{key}")
-    assert "not encrypted" in backup("restore", *source, f"--data-dir={tmp_path}/plain").stderr
+    backup("restore", *source, f"--data-dir={tmp_path}/plain", "--unencrypted")
     backup("restore", f"--from={url}", f"--encryption-key-file={key}", f"--data-dir={tmp_path}/data")
     assert b"large/" not in (tmp_path / "data/member/db/store.mdb").read_bytes()
     assert "large/2" in martletutl("db", "keys", f"--data-dir={tmp_path}/data", f"--encryption-key-file={key}").stdout
@@ -326,6 +326,6 @@ def test_backups_of_format_1_stay_restorable(tmp_path, form):
     expected = json.loads((RELEASED / "expected.json").read_text())
     backup("verify", *source)
     assert json.loads(backup("get", "", *source, "-w", "json").stdout)["kvs"] == expected["kvs"]
-    done = backup("restore", *source, "--keep-revision", f"--data-dir={tmp_path}/data")
+    done = backup("restore", *source, "--keep-revision", "--unencrypted", f"--data-dir={tmp_path}/data")
     assert "1 leases, 1 users, 1 roles" in done.stdout
     assert offline_hash(tmp_path / "data") == (expected["revision"], expected["hash"])

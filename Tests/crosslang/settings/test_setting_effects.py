@@ -200,7 +200,6 @@ def test_a_member_without_a_key_cannot_be_added(tmp_path):
 def test_a_member_without_a_key_cannot_join(tmp_path):
     key = make_key(tmp_path / "key")
     with ManagedCluster(1, init_flags=[key]) as cluster:
-        cluster.ctl("setting", "set", "require-encryption", "true")
         joiner = cluster.member("b", cluster.invite())
         assert "the cluster requires encryption" in joiner.fails()
         assert cluster.roles() == [("a", "voter")]

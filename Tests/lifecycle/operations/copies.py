@@ -19,7 +19,7 @@ def drill(world: Fleet, rng: Random) -> None:
     if not source:
         world.do(f"martletctl snapshot save {name}.db", host)
         source = f"snapshot restore {name}.db"
-    world.do(f"martletutl {source} --data-dir {name}", host, done="not empty|exists")
+    world.do(f"martletutl {source} --data-dir {name} --unencrypted", host, done="not empty|exists")
     copy = Server(host, name)
     copy.flags = {"name": name, "data-dir": name, "client-port": "3379", "peer-port": "3380",
                   "setting-dirs": host.server.flags["setting-dirs"]}
