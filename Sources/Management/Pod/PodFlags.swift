@@ -42,7 +42,7 @@ enum PodFlags {
       ),
       Flag(
         "client-prefix",
-        "Prefix of the keys that a new --client-user may read and write. Default: all keys."
+        "Prefix of the keys that --client-user may read and write, instead of all keys."
       ),
       Flag(
         "root-password-file",

@@ -21,7 +21,7 @@ image:
 # The certificate in the Secret NAME-client. Only for a managed cluster.
 client:
   user: app
-  # The keys that the user may read and write, if the user is new. Default: all keys.
+  # The keys that the user may read and write, instead of all keys. To change it afterwards, also change the user's role.
   prefix: ""
   # Additional names of the Service for the members' certificates, such as a load balancer's.
   extraHosts: []

@@ -98,6 +98,9 @@ final class ClientSecretKeeper: Sendable {
     with registrar: Registrar,
     _ unsaved: inout ApplicationCredentials?
   ) async throws {
+    let user: String = command.flags["client-user"]
+    let prefix: [UInt8] = Array(command.flags["client-prefix"].utf8)
+    registrar.restrict(role: user, to: prefix)
     let secret: Secret = try await read()
     let next: ApplicationCredentials = try await registrar.renewing(
       unsaved
@@ -106,8 +109,8 @@ final class ClientSecretKeeper: Sendable {
           certificate: secret["tls.crt"],
           key: secret["tls.key"]
         ),
-      user: command.flags["client-user"],
-      prefix: Array(command.flags["client-prefix"].utf8)
+      user: user,
+      prefix: prefix
     )
     unsaved = next
     try await secret.update([
