@@ -19,12 +19,20 @@ package struct StandbyPlan: Sendable {
 
   private static let warningInterval = Duration.seconds(10)
 
-  /// Makes no request. Throws if `--standby-of` is invalid, or contradicts the directory.
+  /// Makes no request. Throws if `--standby-of` is invalid, contradicts the directory, or would decrypt the backup to disk.
   package init(_ configuration: ResolvedConfiguration) throws {
     let path: String = configuration.dataDirectoryPath
     if configuration.source.managed?.recoveryKeyFile.isEmpty == true {
       throw StartError.failed(
         "--standby-of: \(path) is the data directory of a cluster member; a standby needs an empty one"
+      )
+    }
+    if configuration.keyring == nil, !configuration.backupKeyrings.isEmpty,
+      !configuration.source.standbyAllowsPlainText
+    {
+      throw StartError.failed(
+        "--standby-of: the backup has a key; encrypt the standby's data with --encryption-key-file, "
+          + "or add --standby-unencrypted"
       )
     }
     source = try StandbySource(configuration)

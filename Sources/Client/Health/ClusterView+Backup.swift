@@ -203,7 +203,7 @@ extension ClusterView {
     if !standby.failure.isEmpty {
       let summary = "the standby cannot follow the backup"
       let restart = Remedy.restart(
-        "If the backup needs another key or release, restart the standby with that --backup-key-file, or upgrade it."
+        "If the backup needs another key or release, restart the standby with that --backup-key-file and an --encryption-key-file, or upgrade it."
       )
       let steps: [Remedy] = standby.cannotRead ? [check, restart] : []
       problems.append(

@@ -27,7 +27,7 @@ struct FileArgument: ParsableArguments {
 enum CommandLineForm {
   private static let switches = [
     "--skip-hash-check", "--mark-compacted", "--keep-members", "--yes", "--keep-revision",
-    "--backup-instance-role",
+    "--backup-instance-role", "--unencrypted",
     "--keys-only", "--print-value-only",
   ]
   private static let shortFormat = "-w"

@@ -58,5 +58,10 @@ extension FlagTable {
       "Time between a standby's listings of a growing backup, from 100ms to 30s. An idle bucket is "
         + "listed every 4s, unless this is longer. Not in etcd."
     ),
+    ServerFlag(
+      "standby-unencrypted",
+      .bool(\.standbyAllowsPlainText),
+      "Let a standby with --backup-key-file store its data without --encryption-key-file. Not in etcd."
+    ),
   ]
 }

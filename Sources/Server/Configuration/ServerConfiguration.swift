@@ -168,6 +168,8 @@ public struct ServerConfiguration: Hashable, Sendable {
   public var backupBufferBytes = MemoryBudget.process.scaled(256 << 20)
   /// The URL of a backup that this member follows as a read-only standby. Empty: it is an ordinary member.
   public var standbyOf = ""
+  /// Whether a standby may store an encrypted backup's data without `encryptionKeyFile`.
+  public var standbyAllowsPlainText: Bool = false
   /// The time between two listings by a standby while its backup grows.
   public var standbyPollInterval: Duration = .milliseconds(300)
 
