@@ -1,3 +1,4 @@
+import MartletMembership
 import MartletServer
 import Testing
 
