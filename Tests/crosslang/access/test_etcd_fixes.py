@@ -85,8 +85,8 @@ def test_a_json_request_never_acts_as_the_certificate_of_the_server(tmp_path):
             context = ssl.create_default_context(cafile=authority.certificate)
             context.load_cert_chain(*authority.issue(name))
             for headers in ({}, {"Accept": "*/*"}, {"Accept": ""}, {"Grpc-Metadata-Martlet-Gateway": ""}):
-                for path in ("/v3/kv/range", "/v3/kv/deleterange", "/v3/auth/user/list", "/v3/lock/lock"):
+                for path, field in (("kv/range", "key"), ("kv/deleterange", "key"), ("auth/user/get", "name"), ("lock/lock", "name")):
                     with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", port, context=context, timeout=60)) as connection:
-                        connection.request("POST", path, '{"key": "Yg==", "name": "Yg=="}', headers)
+                        connection.request("POST", f"/v3/{path}", json.dumps({field: "Yg=="}), headers)
                         assert "user name is empty" in json.load(connection.getresponse())["message"], (name, headers, path)
         assert succeed(member, ROOT, "get", "b").stdout == "b\nother\n"

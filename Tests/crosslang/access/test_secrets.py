@@ -40,7 +40,7 @@ class Search:
     def add_secrets(self, path: str | pathlib.Path) -> str:
         """Marks the keys in a file, and returns its path."""
         text = re.sub(r"(?s)-----BEGIN CERTIFICATE.*?END CERTIFICATE-----", "", pathlib.Path(path).read_text())
-        found = re.findall(r"[A-Za-z0-9+/_-]{32,}", text)
+        found = re.findall(r"[A-Za-z0-9+/_-]{32,}", re.sub(r"(?m)^#.*", "", text))
         assert found, path
         self.secrets.update(found)
         return str(path)

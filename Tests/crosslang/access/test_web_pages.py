@@ -254,6 +254,8 @@ def test_programs_are_served_under_any_name(site):
                                    (proxy.port, "GET", "/proxy/metrics")):
             assert [status(port, method, path, headers) for headers in PROGRAMS] == [200] * len(PROGRAMS), path
             assert status(port, method, path, {"Origin": "http://evil.example"}) == 403, path
+        # What Firefox sends for a page that disguises its request to its own name.
+        assert status(site.port, "GET", "/v2/keys/key", {"User-Agent": "curl", "Accept-Language": "", "Accept-Encoding": "gzip, deflate"}) == 403
         assert b"secret" in subprocess.check_output(
             ["curl", "-sS", "--noproxy", "*", "--connect-to", f"::{gateway.endpoint}", "http://any.example/v2/keys/key"], timeout=60)
     # Python's websocket-client names the server as the origin.
