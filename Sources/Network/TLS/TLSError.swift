@@ -26,6 +26,8 @@ package enum TLSError: Error, Hashable, CustomStringConvertible {
 
   package var description: String {
     switch self {
+    case .unreadable(let file, _) where file.contains("PRIVATE KEY-----"):
+      "expected the path of a file, found a private key itself"
     case .unreadable(let file, let reason): "cannot read \(file): \(reason)"
     case .badCertificate(let file, let reason): "\(file) holds no usable certificate: \(reason)"
     case .badKey(let file, let reason): "\(file) holds no usable private key: \(reason)"

@@ -31,6 +31,9 @@ package struct KeyFile: Sendable {
         try? Files.syncDirectory(Files.parent(of: path))
       }
     } catch {
+      guard path.hasPrefix("/") || Self.key(inText: path) == nil else {
+        throw .keyFile("(not shown)", reason: "expected the path of a file, found a key itself")
+      }
       throw .keyFile(path, reason: error.reason)
     }
     guard let key = Self.key(in: bytes) else {

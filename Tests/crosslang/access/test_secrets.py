@@ -235,6 +235,11 @@ def test_errors_about_variables_and_files(search, service):
     search.fail("martlet", *usual, secure, f"--cert-file={certificate}", f"--key-file={damaged}")
     search.fail("martlet", *usual, secure, f"--cert-file={key}", f"--key-file={key}")
     search.fail("martlet", *usual, secure, f"--cert-file={certificate}", ETCD_KEY_FILE=pem)
+    search.fail("martlet", "grpc-proxy", "start", f"--listen-addr=127.0.0.1:{free_port()}", f"--endpoints={service.endpoint}",
+                f"--cert-file={certificate}", f"--key-file={pem}")
+    search.run("martletutl", "key", "generate", "data.key")
+    data_key = pathlib.Path(search.add_secrets(search.home / "data.key")).read_text().strip()
+    search.fail("martlet", *usual, ETCD_ENCRYPTION_KEY_FILE=data_key)
     search.run("martlet", *usual, "--check", ETCD_ROOT_PASSWORD=f"{MARK}\n{MARK}" * 9, ETCD_ROOT_PASWORD=MARK)
     search.fail("martletutl", "snapshot", "status", damaged)
     search.fail("martletutl", "log", f"--data-dir={service.directory}/data", f"--encryption-key-file={damaged}")
@@ -243,8 +248,9 @@ def test_errors_about_variables_and_files(search, service):
     search.fail(*ctl, "get", "key", ETCDCTL_ROOT_PASSWORD=MARK)
     search.fail(*ctl, "get", "key", f"--password={MARK}", ETCDCTL_PASSWORD=MARK)
     search.fail(*ctl, "get", "key", f"--pasword={MARK}")
-    search.fail(*ctl, "get", "key", f"--cert={certificate}", f"--key={damaged}")
-    search.fail(*ctl, "get", "key", f"--cert={certificate}", ETCDCTL_KEY=pem)
+    for wrong in (damaged, pem):
+        search.fail("martletctl", f"--endpoints=https://{service.endpoint}", "get", "key", f"--cert={certificate}", ETCDCTL_KEY=wrong)
+    search.fail(*ctl, "get", "key", ETCDCTL_KEY=pem)
     search.fail(*ctl, f"--user=root:{MARK}", "make-mirror", service.endpoint, "--dest-prefix=copy/", "--prefix=original/",
                 "--dest-user=root", f"--dest-password={MARK}-wrong")
     for line in (f"password:{MARK}", f"password: '{MARK}", f"password: *{MARK}", f"password: [{MARK}, {{a: b}}]",

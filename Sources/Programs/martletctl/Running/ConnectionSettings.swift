@@ -49,8 +49,9 @@ struct ConnectionSettings {
   /// Makes the client. Throws `Failure` with etcdctl's wording, for example when a file is missing.
   func client() throws -> Client {
     if certificateFile.isEmpty != keyFile.isEmpty {
+      let key: String = AdminConfig.isInline(keyFile) ? "(not shown)" : keyFile
       throw Failure.badArguments(
-        "KeyFile and CertFile must both be present[key: \(keyFile), cert: \(certificateFile)]"
+        "KeyFile and CertFile must both be present[key: \(key), cert: \(certificateFile)]"
       )
     }
     for file in [certificateFile, keyFile, authoritiesFile]
