@@ -2,6 +2,7 @@ import MartletBase
 import MartletInternalProto
 import MartletMembership
 import MartletProto
+import MartletReplica
 import MartletStartRules
 import Testing
 
