@@ -47,10 +47,11 @@ extension Registrar {
     guard await member.linearizableReadFailure() == nil else {
       throw .unavailable("the cluster has no quorum; see `martletctl status`")
     }
-    guard request.hasEncryptionKey || !member.status.settings.requiresEncryption else {
+    guard request.hasEncryptionKey || !member.requiresKeyOfNewMembers else {
       throw RPCStatus(
         .failedPrecondition,
-        "the cluster requires encryption at rest. Add --encryption-key-file; the token is still valid"
+        "the cluster requires encryption at rest. Add --encryption-key-file, or allow unencrypted members "
+          + "with `martletctl setting set require-encryption false`; the token is still valid"
       )
     }
     guard let wanted = request.credentials else {

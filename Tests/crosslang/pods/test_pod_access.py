@@ -47,6 +47,17 @@ def test_the_client_secret(api, kubernetes):
 
 
 @pytest.mark.exhaustive
+def test_a_later_prefix_ends_the_access_to_all_keys(api, kubernetes):
+    release = Release(kubernetes, replicaCount=1).apply()
+    Application(api, release).call("KV.Put", key=b"other")
+    release.apply(client={"prefix": "app/"})
+    kubernetes.wait("the prefix", lambda: "<open ended>" not in release.ctl("role", "get", "app"))
+    app = Application(api, release)
+    app.call("KV.Put", key=b"app/key")
+    app.assert_refused("permission denied", "KV.Put", key=b"other")
+
+
+@pytest.mark.exhaustive
 def test_the_certificate_of_a_former_pod_is_revoked(api, kubernetes):
     def administrator(ordinal: int) -> Application:
         kubernetes.wait("the record", lambda: f"demo-etcd-{ordinal}" in release.ctl("certificate", "list", "--user=root"))
