@@ -100,7 +100,7 @@ package final class V2API: Sendable {
       return HTTPResponse(status: 400, text: "400 Bad Request")
     }
     let path: [UInt8] = PercentCoding.decode(request.path.utf8)
-    if let clean = Self.cleaned(path) {
+    if let clean = HTTPPath.cleaned(path) {
       return HTTPPath.redirect(request, to: clean, plainMarks: "$+!*'(),/:@&=")
     }
     var request = request
@@ -167,12 +167,5 @@ package final class V2API: Sendable {
   static func isBelow(_ prefix: String, _ path: [UInt8]) -> Bool {
     path.starts(with: prefix.utf8)
       && (path.count == prefix.utf8.count || path[prefix.utf8.count] == UInt8(ascii: "/"))
-  }
-
-  /// The path to redirect a client to; nil when the requested path is already clean.
-  private static func cleaned(_ path: [UInt8]) -> [UInt8]? {
-    var clean = NodePath(cleaning: path).bytes
-    if clean.isEmpty || path.last == UInt8(ascii: "/") { clean.append(UInt8(ascii: "/")) }
-    return clean == path ? nil : clean
   }
 }

@@ -204,6 +204,24 @@ struct HTTPTests {
     }
   }
 
+  /// A proxy may take the second request for a part of the first one's body.
+  @Test(arguments: [
+    ("Transfer-Encoding: chunked\r\nContent-Length: 40\r\n\r\n0\r\n\r\n", 404),
+    ("Transfer-Encoding: chunked\r\n\r\n0\r\nA: b\n\r\n", 400),
+    ("Transfer-Encoding: chunked\r\n\r\n1\na\r\n0\r\n\r\n", 400),
+    ("Expect: 100-continue\r\nContent-Length: 100000000\r\n\r\n", 413),
+  ])
+  func noRequestFollowsAnAmbiguousOne(rest: String, status: Int) async throws {
+    try await withServer(httpHandler: Handler()) { fixture in
+      let answer = try await Self.exchange(
+        port: fixture.port,
+        "POST / HTTP/1.1\r\nHost: h\r\n\(rest)GET /health HTTP/1.0\r\n\r\n"
+      )
+      #expect(answer.hasPrefix("HTTP/1.1 \(status) "))
+      #expect(!answer.contains("health"))
+    }
+  }
+
   @Test func prefaceByteByByteIsStillHTTP2() async throws {
     // "PRI" begins both an HTTP/2 preface and this request; the fourth byte decides.
     try await withServer(httpHandler: Handler()) { fixture in

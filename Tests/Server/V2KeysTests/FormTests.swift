@@ -32,6 +32,14 @@ import Testing
     #expect(error?.cause == Array(reason.utf8))
   }
 
+  /// CVE-2025-61726 of Go.
+  @Test func theNumberOfParametersIsBounded() throws {
+    let many = String(repeating: "a&", count: 9999)
+    #expect(try request(.put, many + "value=1").value == [0x31])
+    let error = #expect(throws: KeysError.self) { try request(.put, many + "a&value=1") }
+    #expect(error?.code == .invalidForm)
+  }
+
   @Test func onlyTheMalformedParameterIsSkipped() {
     #expect(FormValues(query: "a=1&a=%&a=2;3&&%61=4").texts("a") == ["1", "4"])
   }

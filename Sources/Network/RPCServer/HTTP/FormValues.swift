@@ -3,6 +3,9 @@ import MartletBase
 /// The parameters of a request, as Go's `http.Request.ParseForm` reads them: those in the body precede those in the query,
 /// and a malformed one is skipped. Values are bytes, which `URLComponents.queryItems` would lose unless they are UTF-8.
 package struct FormValues: Sendable {
+  /// The most parameters of a body or a query. Each takes far more memory than its text.
+  private static let pairsMax = 10_000
+
   private var pairs: [(name: String, value: [UInt8])] = []
   /// Go's message for the first malformed parameter.
   package private(set) var fault: String?
@@ -24,6 +27,10 @@ package struct FormValues: Sendable {
   }
 
   private mutating func add(_ text: [UInt8]) {
+    guard text.count(where: { $0 == UInt8(ascii: "&") }) < Self.pairsMax else {
+      fault = fault ?? "number of URL query parameters exceeded limit"
+      return
+    }
     for pair in text.split(separator: UInt8(ascii: "&")) {
       let name: ArraySlice<UInt8> = pair.prefix { $0 != UInt8(ascii: "=") }
       let value: ArraySlice<UInt8> = pair[name.endIndex...].dropFirst()

@@ -21,6 +21,9 @@ package struct HTTP1Head: Sendable {
     case chunked
   }
 
+  /// A field takes ten times the memory of the shortest line, so the limit on a head's bytes is not enough.
+  private static let fieldsMax = 1000
+
   package let method: String
   /// The path and query, or `*`. If the target was a whole URL, it is the part after the host.
   package private(set) var target: String
@@ -48,12 +51,12 @@ package struct HTTP1Head: Sendable {
     let target = line[(methodEnd + 1)..<targetEnd]
     guard target.allSatisfy({ $0 > 0x20 && $0 != 0x7F }) else { throw .malformed }
     method = String(decoding: line[..<methodEnd], as: UTF8.self)
-    self.target = String(decoding: target, as: UTF8.self)
+    self.target = HTTPPath.text(ofTarget: UnsafeRawBufferPointer(rebasing: target))
   }
 
   /// Adds a header line. A line that begins with white space continues the field before it.
   mutating func append(line: UnsafeRawBufferPointer) throws(HTTP1Refusal) {
-    guard line.allSatisfy({ $0 >= 0x20 && $0 != 0x7F || $0 == 0x09 }) else { throw .malformed }
+    guard line.allSatisfy(Self.isTextByte) else { throw .malformed }
     if let first = line.first, Self.isSpace(first) {
       guard !fields.isEmpty else { throw .malformed }
       fields[fields.count - 1].value += " " + Self.trimmed(line[...])
@@ -63,6 +66,7 @@ package struct HTTP1Head: Sendable {
     guard line[..<colon].allSatisfy(Self.isTokenByte) else {
       throw HTTP1Refusal(status: 400, reason: "invalid header name")
     }
+    guard fields.count < Self.fieldsMax else { throw .tooLarge }
     let name = String(unsafeUninitializedCapacity: colon) { bytes in
       for (index, byte) in line[..<colon].enumerated() {
         bytes[index] = byte >= UInt8(ascii: "A") && byte <= UInt8(ascii: "Z") ? byte | 0x20 : byte
@@ -72,6 +76,12 @@ package struct HTTP1Head: Sendable {
     fields.append((name, Self.trimmed(line[(colon + 1)...])))
   }
 
+  /// Whether a line begins with the name of a field and its colon.
+  static func isField(_ line: some Collection<UInt8>) -> Bool {
+    let nameLength: Int = line.prefix(while: isTokenByte).count
+    return nameLength > 0 && line.dropFirst(nameLength).first == UInt8(ascii: ":")
+  }
+
   /// The target without its query.
   var path: String {
     String(target[..<(target.utf8.firstIndex(of: UInt8(ascii: "?")) ?? target.endIndex)])
@@ -79,24 +89,33 @@ package struct HTTP1Head: Sendable {
 
   /// Checks the fields together, and finds out how the body is framed. Throws `HTTP1Refusal`.
   mutating func finish() throws(HTTP1Refusal) {
-    try takeHost()
-    // HTTP/1.0 has no transfer encodings.
-    if minorVersion > 0, let encoding = value(of: "transfer-encoding") {
-      guard count(of: "transfer-encoding") == 1, encoding.lowercased() == "chunked" else {
-        throw HTTP1Refusal(status: 501, reason: "unsupported transfer encoding")
-      }
-      framing = .chunked
+    try checkHost()
+    try checkTarget()
+    let length: Int = try contentLength()
+    guard let encoding = value(of: "transfer-encoding") else {
+      framing = .counted(length)
       return
     }
-    guard let length = value(of: "content-length") else { return }
+    // Go's server ignores the field, and so takes the chunks for the next request.
+    guard minorVersion > 0 else {
+      throw HTTP1Refusal(status: 400, reason: "Transfer-Encoding requires HTTP/1.1")
+    }
+    guard count(of: "transfer-encoding") == 1, Self.isWord("chunked", encoding.utf8) else {
+      throw HTTP1Refusal(status: 501, reason: "unsupported transfer encoding")
+    }
+    framing = .chunked
+  }
+
+  /// 0 when there is no such field.
+  private func contentLength() throws(HTTP1Refusal) -> Int {
+    guard let length = value(of: "content-length") else { return 0 }
     guard length.utf8.allSatisfy(Self.isDigit), let count = Int(length),
       fields.allSatisfy({ $0.name != "content-length" || $0.value == length })
     else { throw .malformed }
-    framing = .counted(count)
+    return count
   }
 
-  /// Checks the host. If it is in the target, it replaces the field `host` and is removed from the target.
-  private mutating func takeHost() throws(HTTP1Refusal) {
+  private func checkHost() throws(HTTP1Refusal) {
     if let host = value(of: "host") {
       guard count(of: "host") == 1 else { throw .malformed }
       guard host.utf8.allSatisfy(Self.isHostByte) else {
@@ -105,24 +124,31 @@ package struct HTTP1Head: Sendable {
     } else if minorVersion > 0, method != "CONNECT" {
       throw HTTP1Refusal(status: 400, reason: "missing required Host header")
     }
+  }
+
+  private mutating func checkTarget() throws(HTTP1Refusal) {
     if target == "*", method == "OPTIONS" { return }
-    if target.utf8.first != UInt8(ascii: "/") {
-      guard let scheme = target.firstRange(of: "://"), scheme.lowerBound > target.startIndex,
-        target[..<scheme.lowerBound].utf8.allSatisfy({ Self.isLetter($0) || Self.isDigit($0) })
-      else {
-        // The target of CONNECT is a host, to which this server makes no connections.
-        guard method == "CONNECT" else { throw .malformed }
-        target = "/"
-        return
-      }
-      let rest = target[scheme.upperBound...]
-      let end = rest.firstIndex { $0 == "/" || $0 == "?" } ?? rest.endIndex
-      fields.removeAll { $0.name == "host" }
-      fields.append(("host", String(rest[..<end])))
-      target = String(rest[end...])
-    }
+    if target.utf8.first != UInt8(ascii: "/") { try takeHostOfTarget() }
     let path = target.utf8.prefix { $0 != UInt8(ascii: "?") }
     guard PercentCoding.invalidEscape(in: path) == nil else { throw .malformed }
+  }
+
+  /// Reduces a whole URL to its path and query. Its host replaces the field `host`.
+  private mutating func takeHostOfTarget() throws(HTTP1Refusal) {
+    let scheme = target.utf8.prefix { Self.isLetter($0) || Self.isDigit($0) }
+    guard !scheme.isEmpty, target.utf8[scheme.endIndex...].starts(with: "://".utf8) else {
+      // The target of CONNECT is a host, to which this server makes no connections.
+      guard method == "CONNECT" else { throw .malformed }
+      target = "/"
+      return
+    }
+    let rest = target.utf8[scheme.endIndex...].dropFirst("://".utf8.count)
+    let authority = rest.prefix { $0 != UInt8(ascii: "/") && $0 != UInt8(ascii: "?") }
+    // A user's name and password are not accepted (RFC 9110, section 4.2.4).
+    guard !authority.isEmpty, authority.allSatisfy(Self.isHostByte) else { throw .malformed }
+    fields.removeAll { $0.name == "host" }
+    fields.append(("host", String(decoding: authority, as: UTF8.self)))
+    target = String(decoding: rest[authority.endIndex...], as: UTF8.self)
   }
 
   /// The value of the first field with this name, which must be in lower case.
@@ -138,16 +164,23 @@ package struct HTTP1Head: Sendable {
   func lists(_ word: String, in name: String) -> Bool {
     fields.contains { field in
       field.name == name
-        && field.value.split(separator: ",").contains {
-          $0.drop { $0 == " " || $0 == "\t" }.prefix { $0 != " " && $0 != "\t" }.lowercased()
-            == word
+        && field.value.utf8.split(separator: UInt8(ascii: ",")).contains {
+          Self.isWord(word, $0.drop(while: Self.isSpace).prefix { !Self.isSpace($0) })
         }
     }
   }
 
-  /// Whether the client wants to send more requests on the connection.
-  var keepsAlive: Bool {
-    minorVersion > 0 ? !lists("close", in: "connection") : lists("keep-alive", in: "connection")
+  /// Ignores the case of ASCII letters only: `lowercased()` would turn the Kelvin sign into `k`.
+  private static func isWord(_ word: String, _ text: some Sequence<UInt8>) -> Bool {
+    text.elementsEqual(word.utf8) { (isLetter($0) ? $0 | 0x20 : $0) == $1 }
+  }
+
+  /// Whether more requests may follow on the connection.
+  package var keepsAlive: Bool {
+    // A proxy may have used the length, and then disagrees on where the next request begins (RFC 9112, section 6.1).
+    if case .chunked = framing, value(of: "content-length") != nil { return false }
+    guard minorVersion > 0 else { return lists("keep-alive", in: "connection") }
+    return !lists("close", in: "connection")
   }
 
   /// The value of the field `Expect`, in lower case; nil when there is none.
@@ -159,7 +192,12 @@ package struct HTTP1Head: Sendable {
     return end.map { String(decoding: rest[...$0], as: UTF8.self) } ?? ""
   }
 
-  private static func isSpace(_ byte: UInt8) -> Bool {
+  /// Whether the byte is not a control character, or is a tab.
+  static func isTextByte(_ byte: UInt8) -> Bool {
+    byte >= 0x20 && byte != 0x7F || byte == 0x09
+  }
+
+  static func isSpace(_ byte: UInt8) -> Bool {
     byte == 0x20 || byte == 0x09
   }
 

@@ -66,7 +66,7 @@ final class HTTP2RequestState {
 extension ServerConnection {
   /// Hands a plain request to the HTTP handler before its body has arrived, if the handler wants that.
   func startExchange(_ slot: CallSlot) {
-    let target = slot.metadata.value(named: ":path").map { String($0) } ?? ""
+    let target = slot.metadata.value(named: ":path").map(HTTPPath.text(ofTarget:)) ?? ""
     let path = target.prefix { $0 != "?" }
     guard let state = slot.http, let handler = listener.httpHandler,
       handler.answersWhileReading(method: state.method, path: String(path))
@@ -94,7 +94,7 @@ extension ServerConnection {
       sink.sendNow(status: 413, headers: [], body: [])
       return
     }
-    let target = slot.metadata.value(named: ":path").map { String($0) } ?? ""
+    let target = slot.metadata.value(named: ":path").map(HTTPPath.text(ofTarget:)) ?? ""
     let host = slot.metadata.value(named: ":authority").map { String($0) } ?? authority
     let headers = slot.metadata.entries.filter { !$0.name.hasPrefix(":") }
     var request = HTTPRequest(

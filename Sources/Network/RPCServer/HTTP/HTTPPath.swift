@@ -2,18 +2,31 @@ import MartletBase
 
 /// Treats paths as Go's router does.
 package enum HTTPPath {
+  /// A request's path and query. If they are not UTF-8, their other bytes than ASCII are percent-encoded, so that
+  /// none is lost.
+  static func text(ofTarget bytes: UnsafeRawBufferPointer) -> String {
+    String(validating: bytes, as: UTF8.self) ?? PercentCoding.encode(bytes) { $0 < 0x80 }
+  }
+
   /// The path without empty, `.` and `..` parts; nil when `path` has none. A slash at its end is kept.
   package static func cleaned(_ path: String) -> String? {
-    var parts: [Substring] = []
-    for part in path.split(separator: "/", omittingEmptySubsequences: true) where part != "." {
-      if part == ".." {
+    cleaned(Array(path.utf8)).map { String(decoding: $0, as: UTF8.self) }
+  }
+
+  /// Works on bytes, because a slash and a combining mark are one `Character`. A result that began with two slashes
+  /// would redirect the client to another host.
+  package static func cleaned(_ path: [UInt8]) -> [UInt8]? {
+    let slash = UInt8(ascii: "/")
+    var parts: [ArraySlice<UInt8>] = []
+    for part in path.split(separator: slash) where !part.elementsEqual(".".utf8) {
+      if part.elementsEqual("..".utf8) {
         _ = parts.popLast()
       } else {
         parts.append(part)
       }
     }
-    var clean = "/" + parts.joined(separator: "/")
-    if path.hasSuffix("/"), !parts.isEmpty { clean += "/" }
+    var clean: [UInt8] = [slash] + parts.joined(separator: [slash])
+    if path.last == slash, !parts.isEmpty { clean.append(slash) }
     return clean == path ? nil : clean
   }
 
@@ -41,14 +54,14 @@ package enum HTTPPath {
   }
 
   private static func markupEscaped(_ text: String) -> String {
-    text.reduce(into: "") { result, character in
-      switch character {
+    text.unicodeScalars.reduce(into: "") { result, scalar in
+      switch scalar {
       case "&": result += "&amp;"
       case "<": result += "&lt;"
       case ">": result += "&gt;"
       case "\"": result += "&#34;"
       case "'": result += "&#39;"
-      default: result.append(character)
+      default: result.unicodeScalars.append(scalar)
       }
     }
   }
