@@ -8,14 +8,17 @@ struct PathPattern: Hashable, Sendable {
 
   /// The ranges of keys in the store that the pattern stands for. The first one alone names it, see `init(_:in:)`.
   func ranges(in layout: KeyLayout) -> [KeyLayout.Span] {
-    guard text.hasSuffix("*") else {
+    guard text.utf8.last == UInt8(ascii: "*") else {
       let path = NodePath(cleaning: text.utf8)
       return [(path.isRoot ? layout.root : layout.file(path), [])]
     }
     let start = Array(text.utf8.dropLast())
-    let path = NodePath(cleaning: start)
+    // The last part is only the beginning of names, so the dot of `/a/.*` must stay.
+    let nameStart: Int = (start.lastIndex(of: UInt8(ascii: "/")) ?? -1) + 1
+    let directory = NodePath(cleaning: start[..<nameStart])
     // All that is in a directory, however deep; or nodes by the beginning of their names and what is in them.
-    if start.last == UInt8(ascii: "/") || path.isRoot { return [layout.subtree(of: path)] }
+    guard nameStart < start.count else { return [layout.subtree(of: directory)] }
+    let path: NodePath = directory.child(start[nameStart...])
     let inside = layout.subtree(of: path).key.dropLast()
     return [KeyLayout.span(layout.file(path)), KeyLayout.span(Array(inside))]
   }

@@ -43,6 +43,15 @@ import Testing
     #expect(permits("/*", "/", below: true))
   }
 
+  @Test func dotsBeforeAStarBeginAName() {
+    #expect(permits("/app/.*", "/app/.hidden"))
+    #expect(!permits("/app/.*", "/app/x"))
+    #expect(!permits("/app/.*", "/application"))
+    #expect(!permits("/app/..*", "/other"))
+    #expect(!permits("/.*", "/other"))
+    #expect(permissions("/app/.*").compactMap { PathPattern($0, in: layout)?.text } == ["/app/.*"])
+  }
+
   @Test func foreignPermissionsHaveNoPattern() {
     for (key, end) in [
       ("x", ""), ("_etcd/v2//a", "_etcd/v2//c"), ("_etcd/v2//a", "\0"), ("", "\0"),
