@@ -22,6 +22,7 @@ SLOWEST_TARGETS = "^(MVCC|Raft|Simulation|Storage)Tests"
 COVERAGE_TEST = "everyNamedStateIsReached"
 BENCHMARKS = ("switch", "compare", "compare_cluster", "failover", "library", "v2", "store", "backup", "real", "load", "handshakes",
               "recovery", "memory", "partial")
+FUZZERS = ("proto", "bolt", "http1", "websocket", "json", "v2")
 # The cases of Tests/systems/run.
 SYSTEMS = ("debian-13", "debian-sid", "oldest-libraries", "newest-libraries", "swift-build", "processors", "oldest-python")
 LONG_FORM = {"MARTLET_LONG": "1"}
@@ -106,7 +107,7 @@ PARTS = {
                 f"{RELEASE.products}/martlet-sim --seeds {NEW_SEED}..<{NEW_SEED + 500} --jobs 1", build),
         python_tests("seeds", tools, variables={"MARTLET_SEED": str(NEW_SEED)}),
     ],
-    "fuzzers": [command(f"fuzzer of {name}", f"Tests/fuzz/{name}/run 60", libraries) for name in ("proto", "bolt")],
+    "fuzzers": [command(f"fuzzer of {name}", f"Tests/fuzz/{name}/run 60", build) for name in FUZZERS],
     "long": [python_tests("long", all_tools, with_release=True, workers=3, variables=LONG_FORM)],
     "dependents": [python_tests("dependents", tools, workers=1, variables=LONG_FORM | REUSE_BORINGSSL)],
     "endurance": [python_tests("endurance", tools, workers=1, with_release=True, variables=LONG_FORM)],

@@ -1,5 +1,4 @@
 import Glibc
-import MartletBoltFile
 
 // The libFuzzer target that reads bbolt files; `run` builds and starts it.
 
