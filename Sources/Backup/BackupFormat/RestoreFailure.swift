@@ -18,7 +18,7 @@ package struct RestoreFailure: Error, CustomStringConvertible {
       return "\(cause); no point can be restored\(concernsAccess ? " until this is resolved" : "")"
     }
     let later = continuation.map { "; the backup continues at \($0)" } ?? ""
-    let from = historyURL.map { "--from \($0) " } ?? ""
+    let from = historyURL.map { "--from \(ShellText.value($0, or: "URL")) " } ?? ""
     // Only the time selects the changes of users and leases that follow the last revision.
     let isReliable = ClockSetbacks().noting(.now, at: latest.time) == nil
     let point = isReliable ? "--at \(latest.time)" : "--rev \(latest.revision)"
@@ -36,7 +36,8 @@ package struct AmbiguousHistory: Error, CustomStringConvertible {
       let span = catalog.windows.first.flatMap { window in
         catalog.latest.map { "\(window.first) to \($0)" }
       }
-      return "\n  --from \(source.url(of: catalog))  # \(span ?? "no point can be restored")"
+      return
+        "\n  --from \(ShellText.value(source.url(of: catalog), or: "URL"))  # \(span ?? "no point can be restored")"
     }
     description = "\(cause); select one:" + lines.joined()
   }

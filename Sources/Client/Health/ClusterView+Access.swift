@@ -1,3 +1,4 @@
+import MartletBase
 import MartletProto
 
 // Problems of access control: disabled authentication, and members that lack a safeguard of their peers.
@@ -223,7 +224,7 @@ extension MemberHealth {
 extension Martletpb.SafeguardFlag {
   /// `--name=value`, quoted for a shell.
   var argument: String {
-    "--\(Wording.argument(name, or: "FLAG"))=\(Wording.argument(value, or: "VALUE"))"
+    "--\(ShellText.argument(name, or: "FLAG"))=\(ShellText.value(value, or: "VALUE"))"
   }
 
   /// Orders revocation lists, whose issue times have a resolution of one second.

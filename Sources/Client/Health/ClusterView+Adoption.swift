@@ -1,3 +1,4 @@
+import MartletBase
 package import MartletProto
 
 // The progress of `martlet adopt`.
@@ -69,7 +70,7 @@ extension MemberHealth {
   fileprivate var isAdopted: Bool { report?.certificates.contains(where: \.renewsItself) == true }
 
   fileprivate var directoryFlag: String {
-    "--data-dir \(Wording.argument(report?.dataDirectory ?? "", or: "DIR"))"
+    "--data-dir \(ShellText.argument(report?.dataDirectory ?? "", or: "DIR"))"
   }
 }
 

@@ -70,7 +70,7 @@ extension ClusterView {
       ]
     }
     let step =
-      "Restart \(names) with --backup-url \(Wording.argument(url, or: "URL")), and with the same key."
+      "Restart \(names) with --backup-url \(ShellText.argument(url, or: "URL")), and with the same key."
     return [Problem(.backupNotConfigured, .warning, summary, [.restart(step)])]
   }
 

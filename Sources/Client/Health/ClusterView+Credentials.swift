@@ -1,3 +1,4 @@
+import MartletBase
 import MartletProto
 
 // Problems of a managed cluster's authorities and client certificates.
@@ -103,7 +104,7 @@ extension ClusterView {
     let names = Wording.list(users.prefix(Self.namedMax).map(Wording.printable) + others)
     let issue = Remedy(
       "Give each of them a new certificate with the new ca.pem; `martletctl authority status` has the details. For an administrator, add --output-config FILE:",
-      "martletctl user certificate \(Wording.argument(first, or: "NAME")) --force"
+      "martletctl user certificate \(ShellText.argument(first, or: "NAME")) --force"
     )
     return [
       Problem(

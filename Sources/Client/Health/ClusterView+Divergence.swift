@@ -1,3 +1,4 @@
+import MartletBase
 import MartletProto
 
 // Members with a second history, and the files that members keep for an operator.
@@ -33,7 +34,7 @@ extension ClusterView {
     members.flatMap { member -> [Problem] in
       guard let report = member.report else { return [] }
       return report.keptFiles.map { files in
-        let name = Wording.argument(files.name, or: "NAME")
+        let name = ShellText.argument(files.name, or: "NAME")
         let step = Remedy(
           "They may hold writes that no member has. When you no longer need them, run this on the machine of \(member.label):",
           "martletutl set-aside delete \(name) \(report.directoryFlag)"
@@ -56,17 +57,17 @@ extension ClusterView {
 
 extension Martletpb.MemberReport {
   fileprivate var directoryFlag: String {
-    "--data-dir \(Wording.argument(dataDirectory, or: "DIRECTORY"))"
+    "--data-dir \(ShellText.argument(dataDirectory, or: "DIRECTORY"))"
   }
 
   /// The command that makes this member a cluster of one.
   var recoverCommand: String {
     var command = "martletutl recover \(directoryFlag)"
     if !logDirectory.isEmpty {
-      command += " --wal-dir \(Wording.argument(logDirectory, or: "DIRECTORY"))"
+      command += " --wal-dir \(ShellText.argument(logDirectory, or: "DIRECTORY"))"
     }
     if !encryptionKeyFile.isEmpty {
-      command += " --encryption-key-file \(Wording.argument(encryptionKeyFile, or: "FILE"))"
+      command += " --encryption-key-file \(ShellText.argument(encryptionKeyFile, or: "FILE"))"
     }
     return command
   }

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletProto
 
 // Problems of members with encryption at rest: a lost key, and data that is still in plain text.
@@ -18,7 +19,7 @@ extension ClusterView {
   private func plainFileProblem(of member: MemberHealth) -> Problem? {
     guard let files = member.report?.safeguards?.plainFiles, !files.isEmpty else { return nil }
     // Files instead of their directories, which may also contain the member's log.
-    let paths: [String] = files.map { Wording.argument($0, or: "FILE") }
+    let paths: [String] = files.map { ShellText.argument($0, or: "FILE") }
     let step = Remedy(
       "When you no longer need to return to etcd, run this on the machine of \(member.label):",
       "rm \(paths.joined(separator: " "))"

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletProto
 
 /// One value of a limit, and its use.
@@ -26,7 +27,7 @@ extension LimitStatus {
   fileprivate var raiseCommand: String {
     let prefix = String(name.dropFirst("prefix:".count))
     // A backslash in the name begins an escape, which martletctl would take literally.
-    let argument = prefix.contains("\\") ? "PREFIX" : Wording.argument(prefix, or: "PREFIX")
+    let argument = prefix.contains("\\") ? "PREFIX" : ShellText.value(prefix, or: "PREFIX")
     let value = Int64(exactly: (2 * Swift.max(used, max)).rounded(.up)).map { "\($0)" } ?? "NUMBER"
     return "martletctl limit set --prefix=\(argument) --\(resource)=\(value)"
   }

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletProto
 
 // Members that have moved to another address, or whose disks were cloned.
@@ -41,7 +42,7 @@ extension ClusterView {
   }
 
   private func moveProblem(of member: MemberHealth, to copy: Martletpb.MemberCopy) -> Problem {
-    let list = Wording.argument(copy.peerURLs.joined(separator: ","), or: "URLS")
+    let list = ShellText.argument(copy.peerURLs.joined(separator: ","), or: "URLS")
     let accept: Remedy =
       hasQuorum
       ? .init(
@@ -58,7 +59,7 @@ extension ClusterView {
 
   private func addressProblem(of member: MemberHealth) -> Problem? {
     guard let urls = member.report?.advertisedPeerURLs, !urls.isEmpty else { return nil }
-    let list = Wording.argument(urls.joined(separator: ","), or: "URLS")
+    let list = ShellText.argument(urls.joined(separator: ","), or: "URLS")
     let step = Remedy(
       "Update the member list, or restart the member at its listed URL:",
       "martletctl member update \(argument(for: member)) --peer-urls \(list)"

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletProto
 
 // Problems of members that do not follow the cluster's settings, and remedies that use a setting.
@@ -18,7 +19,10 @@ extension ClusterView {
 
   /// The command that gives a value to all members without a flag of their own.
   func settingStep(_ text: String, _ name: String, _ value: String) -> Remedy {
-    .init(text, "martletctl setting set \(name) \(Wording.argument(value, or: "VALUE"))")
+    .init(
+      text,
+      "martletctl setting set \(ShellText.argument(name, or: "NAME")) \(ShellText.argument(value, or: "VALUE"))"
+    )
   }
 
   private var pausedBackupProblems: [Problem] {
@@ -53,7 +57,7 @@ extension ClusterView {
         return Problem(.encryptionMissing, .warning, summary, [.restart(step)])
       }
       let step =
-        "Remove the cause at \(names); a change of flags or variables needs a restart. Or choose another value with `martletctl setting set \(name)`."
+        "Remove the cause at \(names); a change of flags or variables needs a restart. Or choose another value with `martletctl setting set \(ShellText.argument(setting.name, or: "NAME"))`."
       let summary = "the setting \(name) is not in effect at \(names)"
       return Problem(.settingUnusable, .warning, summary, cause: cause, [.restart(step)])
     }

@@ -125,7 +125,8 @@ package struct ClusterView: Sendable {
     let isAmbiguous = members.contains {
       $0.id != member.id && ($0.name == member.name || $0.id == UInt64(member.name, radix: 16))
     }
-    return isAmbiguous || !Wording.isShellWord(member.name) ? member.hexID : member.name
+    let isPlain: Bool = ShellText.isPlain(member.name) && !member.name.hasPrefix("-")
+    return isPlain && !isAmbiguous ? member.name : member.hexID
   }
 }
 

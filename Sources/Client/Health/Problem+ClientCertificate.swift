@@ -1,3 +1,4 @@
+import MartletBase
 package import MartletClient
 import MartletProto
 
@@ -47,12 +48,15 @@ extension Problem {
   private static func issueCommand(_ notice: Martletpb.CertificateNotice) -> String {
     let seconds: Int128 = Int128(notice.expires) - Int128(notice.certificate?.issued ?? 0)
     let hours: Int128 = max(1, (seconds + 1800) / 3600)
-    return "martletctl user certificate \(Wording.argument(notice.user, or: "NAME")) --force"
+    return "martletctl user certificate \(ShellText.argument(notice.user, or: "NAME")) --force"
       + (hours == 365 * 24 ? "" : " --ttl \(hours)h")
   }
 
   private static func remedies(for notice: Martletpb.CertificateNotice) -> [Remedy] {
-    let serial = Wording.argument(String(notice.certificate?.serial.prefix(16) ?? ""), or: "SERIAL")
+    let serial = ShellText.argument(
+      String(notice.certificate?.serial.prefix(16) ?? ""),
+      or: "SERIAL"
+    )
     let text: String =
       notice.hasSuccessor
       ? "A later certificate exists. Give it to the client that still uses this one, and restart that client; this problem ends within ten minutes. Or issue another:"

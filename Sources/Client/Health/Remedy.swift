@@ -1,3 +1,4 @@
+import MartletBase
 import MartletProto
 
 /// How a cluster's members are run, which determines the commands that apply to them.
@@ -56,7 +57,7 @@ enum Remedy: Sendable, Equatable {
 
   private func steps(isManaged: Bool) -> [Problem.Step] {
     func savedFlags(_ directory: String) -> String {
-      Wording.argument("\(directory)/settings", or: "SETTINGS")
+      ShellText.argument("\(directory)/settings", or: "SETTINGS")
     }
     switch self {
     case .advice(let text, let command): return [.init(text, command)]

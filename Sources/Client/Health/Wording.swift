@@ -1,3 +1,4 @@
+import MartletBase
 import MartletKeyTools
 
 /// Phrases for people.
@@ -13,18 +14,8 @@ package enum Wording {
     return isWord ? reason.prefix(1).lowercased() + reason.dropFirst() : reason
   }
 
-  /// Whether a shell and martletctl take the text as one plain argument.
-  static func isShellWord(_ text: String) -> Bool {
-    !text.isEmpty && !text.hasPrefix("-")
-      && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_./:@+".contains($0)) }
-  }
-
-  /// The text as an argument for a shell; `placeholder` if it is empty or unprintable.
   static func argument(_ text: String, or placeholder: String) -> String {
-    if isShellWord(text) { return text }
-    guard !text.isEmpty, printable(text) == text else { return placeholder }
-    let parts = text.split(separator: "'", omittingEmptySubsequences: false)
-    return "'\(parts.joined(separator: #"'\''"#))'"
+    ShellText.argument(text, or: placeholder)
   }
 
   /// `1 member`, `3 members`.

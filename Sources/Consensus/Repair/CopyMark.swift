@@ -1,3 +1,4 @@
+import MartletBase
 package import MartletFiles
 import MartletMemberFiles
 
@@ -20,16 +21,16 @@ package enum CopyMark: String, Sendable {
       + "directory was emptied or restored while the other members kept running. It does not start. To "
       + "rejoin them, move it aside, remove this member there, add it again, and start it with "
       + "--initial-cluster-state existing. To keep this directory's data instead, stop the other members "
-      + "for good, and run `martletutl confirm-move --data-dir \(path)`"
+      + "for good, and run `martletutl confirm-move --data-dir \(ShellText.value(path, or: "DIRECTORY"))`"
   }
 
   private static func explanation(ofCopyAt path: String) -> String {
     "another process has run as this member, so one data directory is a copy of the other, and "
       + "\(path) does not start. Do not delete it unless you know that it is the older one: it may have "
       + "writes that the running members lack. To read its data, or make it a cluster of its own, run "
-      + "`martletutl detach --from \(path) --data-dir NEW`. To add this machine to the cluster, move the "
+      + "`martletutl detach --from \(ShellText.value(path, or: "DIRECTORY")) --data-dir NEW`. To add this machine to the cluster, move the "
       + "directory aside, and use `martletctl member invite` or `member add`. If the other directory will "
-      + "never run again, `martletutl confirm-move --data-dir \(path)` moves the member here"
+      + "never run again, `martletutl confirm-move --data-dir \(ShellText.value(path, or: "DIRECTORY"))` moves the member here"
   }
 }
 

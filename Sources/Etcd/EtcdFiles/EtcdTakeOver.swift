@@ -197,7 +197,7 @@ package struct EtcdTakeOver {
     let source =
       DataDirectory.lacksEtcdDatabase(path: dataDirectory)
       ? "a snapshot with `martletutl snapshot restore`"
-      : "its database to a new --data-dir with `martletutl snapshot restore \(database) "
+      : "its database to a new --data-dir with `martletutl snapshot restore \(ShellText.argument(database, or: "FILE")) "
         + "--skip-hash-check`, which may lack the latest writes"
     throw .file(
       path: log,

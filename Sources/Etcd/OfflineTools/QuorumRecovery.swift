@@ -111,10 +111,11 @@ package final class QuorumRecovery {
     guard stat(path + "/member", &info) == 0, info.st_uid != geteuid() else { return }
     if geteuid() != 0, access(path + "/member", R_OK | W_OK | X_OK) == 0 { return }
     let owner =
-      getpwuid(info.st_uid).map { String(cString: $0.pointee.pw_name) } ?? "'#\(info.st_uid)'"
+      getpwuid(info.st_uid).map { String(cString: $0.pointee.pw_name) } ?? "#\(info.st_uid)"
     throw .file(
       path: path,
-      reason: "belongs to another user; run this command with `sudo -u \(owner)`"
+      reason:
+        "belongs to another user; run this command with `sudo -u \(ShellText.value(owner, or: "USER"))`"
     )
   }
 

@@ -160,7 +160,8 @@ package struct FirstStart: Sendable {
       !urls.allSatisfy(own.peerURLs.contains),
       (try? await member.change(MembershipChange(.update(peerURLs: urls), own.id))) == nil
     else { return }
-    let fix = "martletctl member update \(own.id) --peer-urls \(urls.joined(separator: ","))"
+    let fix =
+      "martletctl member update \(own.id) --peer-urls \(ShellText.value(urls.joined(separator: ","), or: "URLS"))"
     member.logger.warning(
       "the member list has another peer URL for this member",
       metadata: ["fix": "\(fix)"]

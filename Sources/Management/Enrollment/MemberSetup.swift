@@ -106,7 +106,7 @@ package struct MemberSetup {
     var lines = [
       "Member \(configuration.name) serves at \(urls) with its data in \(directory).",
       file.isEmpty
-        ? "To use martletctl on this machine, run `martlet admin-config --data-dir \(directory)`."
+        ? "To use martletctl on this machine, run `martlet admin-config --data-dir \(ShellText.value(directory, or: "DIRECTORY"))`."
         : "The administrator's credentials are in \(file).",
     ]
     if isNew, command.token == nil {
@@ -150,15 +150,15 @@ package struct MemberSetup {
     guard settings.values["name"] == name else {
       throw SetupError(
         "\(directory) already holds member \(name), and a member keeps its name. Restart it with "
-          + "--name \(name). To get a member with another name, join it with another --data-dir, "
-          + "and then run `martletctl member remove \(name)`."
+          + "--name \(ShellText.value(name, or: "NAME")). To get a member with another name, join it with another --data-dir, "
+          + "and then run `martletctl member remove \(ShellText.argument(name, or: "NAME"))`."
       )
     }
     // A member that has never started can find itself in the cluster only by its peer URL.
     guard try saved.hasData || settings.peerURL() == url else {
       throw SetupError(
         "\(directory) already holds member \(name) with the peer URL \(url). Restart it with "
-          + "`martlet --data-dir \(directory)`, or give another --data-dir."
+          + "`martlet --data-dir \(ShellText.value(directory, or: "DIRECTORY"))`, or give another --data-dir."
       )
     }
     return (settings, saved)
@@ -181,7 +181,7 @@ package struct MemberSetup {
     throw SetupError(
       "\(directory) already holds member \(saved.values["name"] ?? ""), which was created with "
         + "\(origin). If that member was removed or replaced, delete the directory or give another "
-        + "--data-dir. Otherwise restart it with `martlet --data-dir \(directory)`."
+        + "--data-dir. Otherwise restart it with `martlet --data-dir \(ShellText.value(directory, or: "DIRECTORY"))`."
     )
   }
 

@@ -57,7 +57,7 @@ enum Greeting {
       return ""
     }
     // Even the default: without it, an administrator's file would lead to another cluster.
-    var flags = " --endpoints \(url)"
+    var flags = " --endpoints \(ShellText.value(url, or: "URL"))"
     guard url.hasPrefix("https") || url.hasPrefix("unixs") else { return flags }
     flags +=
       configuration.clientTLS.certificateFile.isEmpty

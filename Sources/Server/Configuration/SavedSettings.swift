@@ -1,3 +1,4 @@
+import MartletBase
 package import MartletFiles
 import MartletFlags
 import MartletMemberFiles
@@ -117,7 +118,7 @@ package struct SavedSettings: Hashable, Sendable {
       ? "\(files.peerAuthority.certificate) is missing. Copy the files *-ca.pem and *-ca-key.pem into "
         + "\(files.directory) from another member."
       : "\(path) is missing. Write it again, with the lines --name=NAME and --address=HOST and any "
-        + "other flags, and run `martlet --data-dir \(dataDirectory)`."
+        + "other flags, and run `martlet --data-dir \(ShellText.value(dataDirectory, or: "DIRECTORY"))`."
     return .file(
       "this member was created by `martlet init` or `martlet join`, but \(problem) The only member "
         + "of a cluster can instead get new authorities from `martlet init --keep-data`."

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletLog
 import MartletMemberFiles
 import MartletMembership
@@ -77,7 +78,9 @@ extension StartFacts {
 
   func checkLogLocation(_ problem: String) throws(Refusal) {
     guard let last = known?.logLocation, last != flags.logLocation else { return }
-    let flag: String = last.isEmpty ? "without --wal-dir" : "with --wal-dir=\(last)"
+    let flag: String =
+      last.isEmpty
+      ? "without --wal-dir" : "with --wal-dir=\(ShellText.value(last, or: "DIRECTORY"))"
     throw Refusal(.logLocation, "\(problem). The member last ran \(flag); start it that way")
   }
 

@@ -164,14 +164,14 @@ final class ClaimSearch: Sendable {
   private func remedy(for obstacle: CopyCheck.Obstacle, _ copyCheck: CopyCheck) -> String {
     let urls: String = copyCheck.claim.urls.map(\.description).joined(separator: ",")
     let confirm =
-      "stop this process and run `martletutl confirm-move --data-dir \(configuration.dataDirectoryPath)`"
+      "stop this process and run `martletutl confirm-move --data-dir \(ShellText.value(configuration.dataDirectoryPath, or: "DIRECTORY"))`"
     let flag = configuration.source.managed == nil ? "--initial-cluster" : "--find-peers-at"
     return switch obstacle {
     case .previousIncarnation: "a peer is connected to the original; stop one of the two"
     case .grants: "the peers are recording the move; if this persists, check their disks"
     case .address: "\(urls) does not lead here. If the original will never run again, \(confirm)"
     case .consent:
-      "to replace the original, run `martletctl member update \(peer.memberID) --peer-urls \(urls)`. "
+      "to replace the original, run `martletctl member update \(peer.memberID) --peer-urls \(ShellText.value(urls, or: "URLS"))`. "
         + "Without a quorum, \(confirm)"
     case .quorum where copyCheck.members.voters.map(\.id) == [peer.memberID]:
       "no peer can fence the original of the only voter. Delete the original, then \(confirm)"

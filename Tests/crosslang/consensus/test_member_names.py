@@ -68,7 +68,7 @@ def test_names_and_replacement(kind):
         printed = settings(succeed(first, *words).stdout)
         # A repetition changes nothing.
         assert settings(succeed(first, *words).stdout) == printed
-        fail(first, f'--peer-urls="{third.peer_url}"', "member", "replace", "west")
+        fail(first, f"--peer-urls={third.peer_url}", "member", "replace", "west")
         shutil.rmtree(f"{third.directory}/data")
         third.initial_cluster = printed["ETCD_INITIAL_CLUSTER"]
         third.flags.append("--initial-cluster-state=existing")

@@ -104,7 +104,7 @@ package struct ReturnChoice {
     guard missing.allSatisfy({ excluded.contains($0.id) }) else {
       throw .flags(
         "there is no snapshot of \(names(missing)); run `martletutl migrate to-etcd save` there. If "
-          + "that is impossible, or other members were restored without it, add --absent \(names(missing)) instead"
+          + "that is impossible, or other members were restored without it, add --absent \(ShellText.value(names(missing), or: "NAMES")) instead"
       )
     }
   }

@@ -119,7 +119,9 @@ struct AdoptedStart: Sendable {
       member.logger.warning(
         "cannot write the administrator's file",
         metadata: [
-          "cause": "\(error)", "fix": "martlet admin-config --data-dir \(settings.dataDirectory)",
+          "cause": "\(error)",
+          "fix":
+            "martlet admin-config --data-dir \(ShellText.value(settings.dataDirectory, or: "DIRECTORY"))",
         ]
       )
     }

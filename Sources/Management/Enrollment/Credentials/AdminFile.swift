@@ -1,4 +1,5 @@
 import Glibc
+import MartletBase
 import MartletConfiguration
 import MartletCredentials
 import MartletFiles
@@ -157,7 +158,7 @@ struct AdminFile {
     let advice: String
     if let owner = owner.map(LocalMachine.absolute) {
       advice =
-        "That cluster has a member in \(owner); restart it with `martlet --data-dir \(owner)`. For a "
+        "That cluster has a member in \(owner); restart it with `martlet --data-dir \(ShellText.value(owner, or: "DIRECTORY"))`. For a "
         + "second cluster, name another file with --admin-config"
     } else {
       advice =

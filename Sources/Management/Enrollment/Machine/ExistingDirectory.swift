@@ -1,3 +1,4 @@
+import MartletBase
 import MartletConfiguration
 import MartletFiles
 import MartletFlags
@@ -23,8 +24,10 @@ enum ExistingDirectory {
     let path = LocalMachine.absolute(earlier.dataDirectory)
     throw SetupError(
       "\(path) already holds member \(earlier.values["name"] ?? ""); the host name may have changed "
-        + "since. Restart that member with `martlet --data-dir \(path)`."
-        + (command.token == nil ? " To create a second cluster, add --data-dir \(directory)." : "")
+        + "since. Restart that member with `martlet --data-dir \(ShellText.value(path, or: "DIRECTORY"))`."
+        + (command.token == nil
+          ? " To create a second cluster, add --data-dir \(ShellText.value(directory, or: "DIRECTORY"))."
+          : "")
     )
   }
 }

@@ -28,7 +28,7 @@ package enum MachineCheck {
         : "\(own.host) is not an address of this machine, so the member is unreachable unless it is "
           + "forwarded here"
       let remedy = current.map {
-        "If the address has changed, restart with --address \($0), or change it in \(settings.path)"
+        "If the address has changed, restart with --address \(ShellText.value($0, or: "ADDRESS")), or change it in \(settings.path)"
       }
       message = "\(problem). \(remedy ?? "This machine has no network address")"
     }

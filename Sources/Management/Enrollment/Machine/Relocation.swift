@@ -146,7 +146,10 @@ package final class Relocation: Sendable {
     let urls = advertised.map(\.description).joined(separator: ",")
     member.logger.warning(
       "the member list has another peer URL for this member",
-      metadata: ["fix": "martletctl member update \(member.memberID) --peer-urls \(urls)"]
+      metadata: [
+        "fix":
+          "martletctl member update \(member.memberID) --peer-urls \(ShellText.value(urls, or: "URLS"))"
+      ]
     )
   }
 }

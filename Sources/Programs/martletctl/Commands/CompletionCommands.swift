@@ -1,3 +1,4 @@
+import MartletBase
 import MartletCredentials
 import MartletFlags
 import MartletKeyTools
@@ -85,8 +86,7 @@ enum CompletionCommands {
     let roster = try? await invocation.withConnection { try await MemberRoster($0) }
     let words = (roster?.members ?? []).map { member in
       let name = member.knownName
-      let isWord = name.allSatisfy { $0.isLetter || $0.isNumber || "-_.".contains($0) }
-      return isWord && !name.isEmpty ? name : member.hexID
+      return ShellText.isPlain(name) && !name.hasPrefix("-") ? name : member.hexID
     }
     return words.filter { $0.hasPrefix(prefix) }.sorted()
   }
@@ -97,8 +97,10 @@ enum CompletionCommands {
     var names: [String] = []
     try? await invocation.withConnection { connection in
       for try await entry in TreeLevel(connection, below: RawText.bytes(prefix)) {
-        // The output has a line for each name, with a tab after it.
-        if KeyText.isPlain(entry.name) { names.append(RawText.text(entry.name)) }
+        // The output has a line for each name, with a tab after it. With a leading dash, a key would become a flag.
+        if KeyText.isPlain(entry.name), entry.name.first != UInt8(ascii: "-") {
+          names.append(RawText.text(entry.name))
+        }
         if names.count >= keysMax { break }
       }
     }

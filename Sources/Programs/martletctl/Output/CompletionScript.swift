@@ -1,4 +1,5 @@
-/// The completion scripts for shells. They call `martletctl __complete` (see `Completion`).
+/// The completion scripts for shells. They call `martletctl __complete` (see `Completion`). Any client can choose a key,
+/// so a script must never evaluate a candidate, and must insert it so that the shell expands nothing in it.
 enum CompletionScript {
   private static func request(describes: Bool) -> String {
     describes ? "__complete" : "__completeNoDesc"
@@ -28,6 +29,26 @@ enum CompletionScript {
       done
     }
 
+    # Sets REPLY to a text as it must be written behind the open quote $2, which may be empty.
+    _martletctl_quote() {
+      local i char
+      if [[ -z "$2" ]]; then
+        printf -v REPLY '%q' "$1"
+        return
+      fi
+      REPLY=""
+      for ((i = 0; i < ${#1}; i++)); do
+        char="${1:i:1}"
+        case "$2$char" in
+        \'\' | \"[\"\$\`\\!]) REPLY+="$2\\$char$2" ;;
+        *) REPLY+="$char" ;;
+        esac
+      done
+      # readline takes a first quote for the open one, and a last quote for the closing one.
+      [[ "$REPLY" == "$2"* ]] && REPLY="$2$REPLY"
+      [[ "$REPLY" == *"$2" ]] && REPLY+="$2"
+    }
+
     _martletctl() {
       # bash cuts words at = and :, so they are put together again: what follows no blank goes on.
       local line="${COMP_LINE:0:COMP_POINT}" word words=() i
@@ -41,21 +62,22 @@ enum CompletionScript {
         words[-1]+="$word"
         line="${line#"$word"}"
       done
-      # What is replaced begins behind the last = or :.
-      local lines=() directive quote REPLY before="${COMP_WORDS[COMP_CWORD]}"
-      [[ "$before" == [=:] ]] && before=""
-      before="${words[-1]%"$before"}"
-      _martletctl_unquote "$before" && before="$REPLY"
+      # Within $'...' other escapes apply.
+      [[ "${words[-1]}" == *\$\'* ]] && return
+      # readline replaces only $2, which begins behind an open quote, or else behind the last = or :.
+      local lines=() directive quote REPLY before open
+      _martletctl_unquote "${words[-1]%"$2"}"
+      before="$REPLY" open="$quote"
       for ((i = 1; i < ${#words[@]}; i++)); do
         _martletctl_unquote "${words[i]}" && words[i]="$REPLY"
       done
       mapfile -t lines < <("${words[0]}" \#(request(describes: describes)) "${words[@]:1}" 2>/dev/null)
       ((${#lines[@]})) || return
-      directive="${lines[-1]#:}"
+      directive="${lines[-1]}"
       unset 'lines[-1]'
       COMPREPLY=()
       if ((${#lines[@]} == 0)); then
-        ((directive & 4)) || compopt -o default
+        [[ "$directive" == :0 ]] && compopt -o default
       elif ((COMP_TYPE == 63 && ${#lines[@]} > 1)); then
         # A list for people: descriptions too.
         for line in "${lines[@]}"; do
@@ -65,9 +87,8 @@ enum CompletionScript {
         done
       else
         for line in "${lines[@]%%$'\t'*}"; do
-          line="${line#"$before"}"
-          [[ -n "$quote" ]] || printf -v line '%q' "$line"
-          COMPREPLY+=("$line")
+          _martletctl_quote "${line#"$before"}" "$open"
+          COMPREPLY+=("$REPLY")
         done
         # A directory of keys goes on behind its slash.
         [[ ${#lines[@]} == 1 && "${COMPREPLY[0]}" == */ ]] && compopt -o nospace
@@ -83,12 +104,14 @@ enum CompletionScript {
     #compdef martletctl
     _martletctl() {
       local -a lines entries directories
-      local directive
-      lines=("${(@f)$("${(Q)words[1]}" \#(request(describes: describes)) "${(@Q)words[2,CURRENT]}" 2>/dev/null)}")
-      directive="${lines[-1]#:}"
+      # The last word gets the end of its open quote.
+      local directive current="${words[CURRENT]}"
+      [[ -n "$QISUFFIX" ]] || current+="${compstate[quote]}"
+      lines=("${(@f)$("${(Q)words[1]}" \#(request(describes: describes)) "${(@Q)words[2,CURRENT-1]}" "${(Q)current}" 2>/dev/null)}")
+      directive="${lines[-1]}"
       lines[-1]=()
-      # In an entry a colon is what a tab is in an answer.
-      entries=("${(@)${(@)lines//:/\\:}/$'\t'/:}")
+      # In an entry a colon is what a tab is in an answer, and a backslash is an escape.
+      entries=("${(@)${(@)${(@)lines//\\/\\\\}//:/\\:}/$'\t'/:}")
       # A value behind = is completed alone.
       [[ "${words[CURRENT]}" == -*=* ]] && compset -P '*='
       if ((${#entries})); then
@@ -97,7 +120,7 @@ enum CompletionScript {
         entries=("${(@)entries:#*/}")
         ((${#directories})) && _describe -t directories 'martletctl' directories -S ''
         ((${#entries})) && _describe -t words 'martletctl' entries
-      elif ! ((directive & 4)); then
+      elif [[ "$directive" == :0 ]]; then
         _files
       fi
     }
@@ -111,11 +134,16 @@ enum CompletionScript {
     # fish completion for martletctl; put it in ~/.config/fish/completions or source it.
     function __martletctl_candidates
         set -l words (commandline -opc)
-        set -l current (commandline -ct)
+        set -l typed (commandline -ct)
+        set -l current (string unescape -- "$typed")
         set -l lines ($words[1] \#(request(describes: describes)) $words[2..-1] "$current" 2>/dev/null)
         # A value behind = is completed with its flag.
         set -l flag (string match -r -- '^-[^=]*=' "$current")
         for line in $lines[1..-2]
+            # fish escapes everything but a leading tilde.
+            if test -z "$typed"; and string match -q -- '~*' $line
+                continue
+            end
             printf '%s%s\n' "$flag" "$line"
         end
         if test "$lines" = :0
@@ -142,7 +170,7 @@ enum CompletionScript {
             $extent = $element.Extent
             if ($extent.StartOffset -ge $cursorPosition) { break }
             if ($extent.EndOffset -ge $cursorPosition) {
-                $current = $extent.Text.Substring(0, $cursorPosition - $extent.StartOffset)
+                $current = $extent.Text.Substring(0, $cursorPosition - $extent.StartOffset).Trim('"', "'")
             } else {
                 $words += $extent.Text.Trim('"', "'")
             }
@@ -161,6 +189,11 @@ enum CompletionScript {
             $name, $help = $candidate -split "`t", 2
             # A tool tip must not be empty.
             if (-not $help) { $help = $name }
+            # PowerShell inserts the text as it is.
+            if ($name -cnotmatch '^(-|[A-Za-z/])[A-Za-z0-9/_.:-]*$') {
+                $escaped = [System.Management.Automation.Language.CodeGeneration]::EscapeSingleQuotedStringContent($name)
+                $name = "'$escaped'"
+            }
             [System.Management.Automation.CompletionResult]::new(
                 $flag + $name, $name, 'ParameterValue', $help)
         }

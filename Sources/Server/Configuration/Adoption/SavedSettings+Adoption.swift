@@ -1,3 +1,4 @@
+import MartletBase
 import MartletFlags
 import MartletMembership
 
@@ -34,7 +35,7 @@ extension SavedSettings {
     guard !isComplete || given["name", default: ServerConfiguration().name] == name else {
       throw .invalid(
         "\(dataDirectory) holds member \(name), which `martlet adopt` is converting. Start it with "
-          + "its usual flags and variables, including --name=\(name)."
+          + "its usual flags and variables, including --name=\(ShellText.value(name, or: "NAME"))."
       )
     }
     var next = self

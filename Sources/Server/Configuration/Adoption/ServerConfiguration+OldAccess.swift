@@ -1,3 +1,4 @@
+import MartletBase
 package import MartletMembership
 package import MartletTLS
 
@@ -39,7 +40,7 @@ extension ServerConfiguration {
     if let taken = (sharing.filter(\.isSecure) + others).first(where: { $0.port == own.port }) {
       throw .invalid(
         "clients with managed certificates cannot share the port of \(taken). Choose a free one: "
-          + "`martlet adopt --data-dir \(old.dataDirectoryPath) --client-port PORT`."
+          + "`martlet adopt --data-dir \(ShellText.value(old.dataDirectoryPath, or: "DIRECTORY")) --client-port PORT`."
       )
     }
     // A plain listener must not spread to further interfaces.

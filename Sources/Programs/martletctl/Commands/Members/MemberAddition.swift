@@ -70,15 +70,21 @@ struct MemberAddition {
 
   /// Prints the settings with which the member `id` joins. They need not name other read replicas.
   static func printSettings(name: String, id: UInt64, _ members: [Martletpb.ListedMember]) {
+    let name: String = isUsable(name) ? name : String(id, radix: 16)
     let cluster = members.filter { $0.id == id || !$0.isReadReplica }.flatMap { other in
       // The flag needs a name for each member, but only the URLs are compared.
-      let known = other.knownName.isEmpty ? other.hexID : other.knownName
+      let known = isUsable(other.knownName) ? other.knownName : other.hexID
       return other.peerURLs.map { "\(other.id == id ? name : known)=\($0)" }
     }
     let urls = members.filter { $0.id == id }.flatMap(\.peerURLs).joined(separator: ",")
-    Streams.print("ETCD_NAME=\(GoText.quoted(name))")
-    Streams.print("ETCD_INITIAL_CLUSTER=\(GoText.quoted(cluster.joined(separator: ",")))")
-    Streams.print("ETCD_INITIAL_ADVERTISE_PEER_URLS=\(GoText.quoted(urls))")
-    Streams.print("ETCD_INITIAL_CLUSTER_STATE=\"existing\"")
+    Streams.print(ShellText.assignment("ETCD_NAME", name))
+    Streams.print(ShellText.assignment("ETCD_INITIAL_CLUSTER", cluster.joined(separator: ",")))
+    Streams.print(ShellText.assignment("ETCD_INITIAL_ADVERTISE_PEER_URLS", urls))
+    Streams.print(ShellText.assignment("ETCD_INITIAL_CLUSTER_STATE", "existing"))
+  }
+
+  /// Whether a name can be printed as a part of `--initial-cluster`. A member's ID stands in for any other.
+  private static func isUsable(_ name: String) -> Bool {
+    !name.isEmpty && ShellText.isPrintable(name) && !name.utf8.contains { ",=".utf8.contains($0) }
   }
 }

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletClient
 import MartletFlags
 import MartletHealth
@@ -196,9 +197,9 @@ struct MemberReplacement {
       }
     } catch {
       var failure = Failure(any: error)
-      let urls = GoText.quoted(addition.peerURLs.joined(separator: ","))
+      let urls = ShellText.value(addition.peerURLs.joined(separator: ","), or: "URLS")
       failure.detail =
-        "to continue, run: martletctl member add \(GoText.quoted(name)) --peer-urls=\(urls)\(role.flag)"
+        "to continue, run: martletctl member add \(ShellText.argument(name, or: "NAME")) --peer-urls=\(urls)\(role.flag)"
       throw failure
     }
     await addition.print(response, connection, invocation.printer)
@@ -227,7 +228,7 @@ struct MemberReplacement {
     invocation.printer.message(invitation) { Streams.print(invitation.token) }
     Streams.warn(
       "On the new machine, with an empty data directory, run:\n"
-        + "  martlet join --name \(GoText.quoted(name)) \(invitation.token)\(flags.arguments)"
+        + "  martlet join --name \(ShellText.value(name, or: "NAME")) \(invitation.token)\(flags.arguments)"
     )
     flags.printRequirements()
   }
@@ -250,7 +251,7 @@ struct MemberReplacement {
     }
     let advice = unnamed.map {
       "if the unstarted member \($0.hexID) is its successor, repeat this command with --peer-urls="
-        + GoText.quoted($0.peerURLs.joined(separator: ","))
+        + ShellText.value($0.peerURLs.joined(separator: ","), or: "URLS")
     }
     let otherwise = "if it is removed already, continue with `member invite` or `member add`"
     throw Failure(

@@ -59,7 +59,7 @@ enum CheckCommands {
       throw Failure(
         .invalidInput,
         "prefix \(GoText.quoted(prefix)) has keys. "
-          + "Delete with 'martletctl del --prefix \(prefix)' first."
+          + "Delete with `martletctl del --prefix \(ShellText.argument(prefix, or: "PREFIX"))` first."
       )
     }
   }

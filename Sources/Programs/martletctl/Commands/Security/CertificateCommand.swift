@@ -1,3 +1,4 @@
+import MartletBase
 import MartletClient
 import MartletCredentials
 import MartletFiles
@@ -150,7 +151,7 @@ enum CertificateCommand {
       ])
     }
     Streams.print("Certificate for user \(user) issued, valid until \(expires). To use it:")
-    Streams.print("  martletctl --config \(shellWord(path)) status")
+    Streams.print("  martletctl --config \(ShellText.value(path, or: "FILE")) status")
   }
 
   private static func endpoints(_ invocation: Invocation) async throws -> [String] {
@@ -179,11 +180,6 @@ enum CertificateCommand {
     Streams.print(
       "Certificate for user \(user) issued, valid until \(WallClock.text(expires)). To use it:"
     )
-    Streams.print("  " + words.map(shellWord).joined(separator: " "))
-  }
-
-  private static func shellWord(_ text: String) -> String {
-    let isPlain = text.allSatisfy { $0.isLetter || $0.isNumber || "-_./:,@".contains($0) }
-    return isPlain ? text : "'" + text.map { $0 == "'" ? "'\\''" : String($0) }.joined() + "'"
+    Streams.print("  " + words.map { ShellText.value($0, or: "VALUE") }.joined(separator: " "))
   }
 }
