@@ -103,7 +103,7 @@ extension ClusterView {
     let unasked = stopped.filter {
       $0.state == .down && !endpoints.contains(where: $0.isAdvertised)
     }
-    let urls = unasked.compactMap(\.clientURLs.first).filter(ShellText.isPlain)
+    let urls = unasked.compactMap(\.preferredURL).filter(ShellText.isPlain)
     if unasked.count >= quorumSize, !urls.isEmpty {
       let command = "martletctl status --endpoints \(urls.joined(separator: ","))"
       steps.append(.init("They may have a quorum among themselves. Ask them:", command))
@@ -298,7 +298,7 @@ extension ClusterView {
     if voters.count > 1, hasQuorum {
       steps.append(replacement(of: member, "Otherwise stop the member; then"))
     } else {
-      let url: String = ShellText.argument(member.clientURLs.first ?? "", or: "URL")
+      let url: String = ShellText.argument(member.preferredURL ?? "", or: "URL")
       steps.append(
         .init(
           "Otherwise do not stop it, because its open files may be the last copy. Save them, and restore that snapshot:",

@@ -185,6 +185,9 @@ package struct MemberHealth: Sendable {
     clientURLs.contains { $0 == endpoint || $0.hasSuffix("://\(endpoint)") }
   }
 
+  /// The client URL for a suggested command: one with TLS, if there is one.
+  var preferredURL: String? { clientURLs.first { $0.hasPrefix("https://") } ?? clientURLs.first }
+
   /// Whether it can acknowledge writes, as far as is known.
   var isWorking: Bool {
     guard state == .up || state == .unknown else { return false }
