@@ -282,7 +282,8 @@ etcdctl put kept yes
 ```sh
 dpkg --force-unsafe-io --no-triggers --install PACKAGE
 check='sh /usr/share/martlet/check-etcd-data'
-env ENVIRONMENT $check 2>&1 | grep 'would start empty'
+if env ENVIRONMENT $check 2>refusal; then exit 1; fi
+grep 'would start empty' refusal
 env ENVIRONMENT DAEMON_ARGS=--data-dir=/srv/etcd $check
 mv /var/lib/etcd/default /var/lib/martlet/data
 chown -R martlet: /var/lib/martlet

@@ -3,22 +3,22 @@
 import subprocess
 
 import pytest
-from harness import Member, martletctl_binary
-from member_tools import succeed
+from harness import Member
+from member_tools import succeed, tool
 
 pytestmark = pytest.mark.slow
 
 
 def test_a_transaction_that_does_nothing_fails(tmp_path):
-    (tmp_path / "etcdctl").symlink_to(martletctl_binary())
+    (tmp_path / "etcdctl").symlink_to(tool("martletctl"))
     with Member("martlet") as member:
         def status(program, text: str) -> int:
             words = [program, f"--endpoints={member.endpoint}", "txn"]
             return subprocess.run(words, input=text, text=True, capture_output=True, check=False).returncode
 
         claim = 'create("k") = "0"\n\nput k mine\n\n'
-        assert [status(martletctl_binary(), claim + "\n") for _ in range(2)] == [0, 1]
-        assert status(martletctl_binary(), claim + "get k\n\n") == 0
+        assert [status(tool("martletctl"), claim + "\n") for _ in range(2)] == [0, 1]
+        assert status(tool("martletctl"), claim + "get k\n\n") == 0
         assert status(tmp_path / "etcdctl", claim + "\n") == 0
 
 
