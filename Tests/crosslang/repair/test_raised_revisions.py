@@ -89,7 +89,7 @@ def start(members: list[Member]) -> None:
 
 
 @pytest.mark.parametrize("size", [1, 3])
-def test_repeated_restores_reuse_no_revision_(size, tmp_path):
+def test_repeated_restores_reuse_no_revision(size, tmp_path):
     """The later rounds restore the snapshot of a restored cluster twice, and then the first one again."""
     with Cluster("martlet", size) as cluster:
         first = cluster.members[0]
