@@ -20,7 +20,7 @@ struct TransactLossTests {
   func unknownFieldsAreDroppedOnlyAfterADelete(record: String) async throws {
     try await withMartlet { client in
       try await client.put("job", record)
-      await expectFailure(.invalidArgument, .notDone) {
+      await expectFailure(.invalidArgument, .refused) {
         try await client.transact { store in
           _ = try await store.get(key)
           try store.put(key, Job(attempts: 2))
@@ -40,7 +40,7 @@ struct TransactLossTests {
     try await withMartlet { client in
       let lease = try await client.leases.grant(ttl: .seconds(1000)).id
       try await client.put("job", #"{ "steps": [], "attempts": 1, "owner": null }"#, lease: lease)
-      await expectFailure(.invalidArgument, .notDone) {
+      await expectFailure(.invalidArgument, .refused) {
         try await client.transact { store in
           _ = try await store.get(key)
           try store.put(key, Job(attempts: 2))

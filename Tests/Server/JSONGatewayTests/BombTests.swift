@@ -42,9 +42,9 @@ import Testing
   /// Very long numbers, lists, objects, strings and runs of spaces.
   @Test(.optimizedBuild) func longOnes() throws {
     #expect(try run(repeated("9", #"{"limit":"#, "}"), "etcdserverpb.RangeRequest") == nil)
-    #expect(try run(repeated("9", #"{"x":"#, "}")) == 0)
+    #expect(try run(repeated("9", #"{"x":"#, "}"), "etcdserverpb.RangeRequest") == 0)
     #expect(try run(repeated("{},", #"{"compare":["#, "{}]}")) != nil)
-    #expect(try run(repeated(#""key":"AA==","#, "{", #""z":1}"#), "etcdserverpb.PutRequest") == 3)
+    #expect(try run(repeated(#""key":"AA==","#, "{", #""z":1}"#), "etcdserverpb.RangeRequest") == 3)
     #expect(try run(repeated("[],", "[", "[]]")) == nil)
     #expect(try run(repeated("\\u0041", #"{"key":""#, #""}"#), "etcdserverpb.PutRequest") != nil)
     #expect(try run(repeated("\\", #"{"key":""#, #""}"#), "etcdserverpb.PutRequest") == nil)
