@@ -9,6 +9,8 @@ struct SupervisedProcess: Sendable {
   private let child: pid_t
   /// The children that this process had before.
   private let unrelated: Set<pid_t>
+  /// The child's session, which this process may leave.
+  private let session: pid_t = getsid(0)
 
   init(
     _ words: [String],
@@ -16,7 +18,7 @@ struct SupervisedProcess: Sendable {
     redirecting descriptors: [Int32: Int32] = [:]
   ) throws {
     martlet_become_subreaper()
-    unrelated = SessionProcesses().children(of: getpid())
+    unrelated = SessionProcesses(session).children(of: getpid())
     child = try ChildProcess.start(words, environment: environment, redirecting: descriptors)
   }
 
@@ -41,7 +43,7 @@ struct SupervisedProcess: Sendable {
   }
 
   private var all: [pid_t] {
-    let processes = SessionProcesses()
+    let processes = SessionProcesses(session)
     let own: Set<pid_t> = processes.children(of: getpid()).subtracting(unrelated)
     return Array(ChildProcess.state.withLock { $0.running }) + own.flatMap(processes.tree)
   }
@@ -49,7 +51,9 @@ struct SupervisedProcess: Sendable {
   /// A process gets SIGTERM only when its parent has ended, which may stop it in its own way.
   private func endOrphans() async {
     while true {
-      let orphans: Set<pid_t> = SessionProcesses().children(of: getpid()).subtracting(unrelated)
+      let orphans: Set<pid_t> = SessionProcesses(session).children(of: getpid()).subtracting(
+        unrelated
+      )
       guard !orphans.isEmpty else { return }
       ChildProcess.state.withLock { $0.running = orphans }
       terminateOnce(orphans)
@@ -77,15 +81,15 @@ struct SupervisedProcess: Sendable {
   }
 }
 
-/// The processes of this session at one time. That omits daemons, which begin their own because they are meant to stay.
+/// The processes of a session at one time. That omits daemons, which begin their own because they are meant to stay.
 private struct SessionProcesses {
   private var childrenByParent: [pid_t: Set<pid_t>] = [:]
 
-  init() {
+  init(_ session: pid_t) {
     // The /proc of another PID namespace has other numbers.
     guard Self.parent(of: "\(getpid())") == getppid() else { return }
     for name in (try? Files.list("/proc")) ?? [] {
-      guard let process = pid_t(name), getsid(process) == getsid(0),
+      guard let process = pid_t(name), getsid(process) == session,
         let parent = Self.parent(of: name)
       else { continue }
       childrenByParent[parent, default: []].insert(process)
