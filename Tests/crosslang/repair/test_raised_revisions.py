@@ -1,6 +1,7 @@
 """A way back in time does not use the revisions again that clients may have seen."""
 
 import json
+import pathlib
 import shutil
 
 import pytest
@@ -71,6 +72,17 @@ def test_the_history_stays_on_request_or_if_nothing_can_be_lost(size, way, flags
         assert etcdctl(survivor.start(), "get", "k", f"--rev={first}", "--print-value-only").stdout == "first\n"
 
 
+def test_an_interrupted_raise_is_repeated(tmp_path):
+    """It leaves its marker, and a log that begins at the store's last entry, as that of a restore does."""
+    with Member("martlet") as member:
+        put(member, "kept")
+        snapshot = stores.save(member, tmp_path / "snapshot.db")
+        member.kill()
+        go_back(member, "restore", snapshot, "--keep-revision")
+        pathlib.Path(member.directory, "data/member/db/raise-revision").touch()
+        assert RAISE < put(member.start(), "new")
+
+
 def restore(members: list[Member], snapshot) -> None:
     for member in members:
         if member.process.poll() is None:
@@ -78,7 +90,8 @@ def restore(members: list[Member], snapshot) -> None:
         shutil.rmtree(f"{member.directory}/data")
         stores.martletutl("snapshot", "restore", snapshot, f"--data-dir={member.directory}/data", f"--name={member.name}",
                           f"--initial-cluster={member.initial_cluster or f'{member.name}={member.peer_url}'}",
-                          f"--initial-advertise-peer-urls={member.peer_url}")
+                          f"--initial-advertise-peer-urls={member.peer_url}",
+                          *(flag for flag in member.flags if flag.startswith("--initial-cluster-token")))
 
 
 def start(members: list[Member]) -> None:

@@ -31,6 +31,7 @@ extension RecoveredMember {
     let tables = try ReplicatedTables(reading: base, members: metadata.members, leases: leases)
     try LogReplay(store, tables, at: metadata.applied).applyAndFlush(restored) {}
     guard let applied = try StoredMetadata({ try base.metadata($0) })?.applied,
+      applied.index > .zero,
       var state = try base.metadata(StoredState.key).flatMap(StoredState.init(decoding:)),
       state.advance(
         by: RevisionRaise.increase(from: Revision(state.current), at: time),
@@ -38,8 +39,10 @@ extension RecoveredMember {
       )
     else { return }
     // No entry has this effect, so later members must get a snapshot.
-    try log.append(Recovery.logCut(restored, applied: applied))
-    try log.sync()
+    if restored.snapshotIndex < applied.index {
+      try log.append(Recovery.logCut(restored, applied: applied))
+      try log.sync()
+    }
     try base.commit(RevisionBatch(metadata: [(StoredState.key, state.encoded())]))
   }
 }
