@@ -64,9 +64,7 @@ extension StartFacts {
       throw .removed
     }
     if known?.hasVotingPeer == true { try checkPeerCertificate() }
-    if flags.forcesNewCluster, directory.stateFiles.contains(.forcedNewCluster),
-      hasSameFiles != false
-    {
+    if flags.forcesNewCluster, isForceSpent {
       plan.force = .spent
     } else if flags.forcesNewCluster {
       if let step = askPeers(within: Self.recoveryTimeout) { return step }

@@ -10,8 +10,18 @@ import MartletReplica
 
 // A start that founds a cluster first looks for the one that it replaces.
 extension StartFacts {
+  /// Whether `--force-new-cluster` may be left over from the previous start.
+  private var wasForced: Bool {
+    directory.stateFiles.contains(.forcedNewCluster) && hasSameFiles != false
+  }
+
+  /// Whether the flag is ignored whatever the peers respond. Either of two voters has every acknowledged write, and a cluster manager
+  /// repeats the flag after each fencing, so for them it depends on the peer.
+  var isForceSpent: Bool { wasForced && known?.table.voters.count != 2 }
+
   /// Whether `--force-new-cluster` takes effect, once the peers have been asked.
   func effectOfForce(on owner: LogMetadata) throws(Refusal) -> StartPlan.Force {
+    if wasForced, !responses(from: owner.clusterID).isEmpty { return .spent }
     let isInPlace: Bool =
       hasSameFiles == true
       && (flags.peerURLs.isEmpty
@@ -46,10 +56,12 @@ extension StartFacts {
     let own: MemberID = plan.owner.memberID
     let isAlone: Bool = table.voters.map(\.id) == [own] || plan.force == .applies
     guard isAlone || isRestoredFounder(own) else { return nil }
-    if isAlone, callers == nil, flags.isReachableByOthers { return .listen }
+    // An empty member on loopback is mostly a developer's, and starts at once.
+    let isEmpty: Bool = directory.data?.store == nil
+    if isAlone, callers == nil, flags.isReachableByOthers || !isEmpty { return .listen }
     let timeout: Duration = callers?.isEmpty == false ? Self.recoveryTimeout : Self.founderTimeout
     if let step = askPeers(within: timeout) { return step }
-    let origin: String = directory.data?.store == nil ? "empty" : "restored or recovered"
+    let origin: String = isEmpty ? "empty" : "restored or recovered"
     let cause: String = "a start on the \(origin) directory \(flags.path)"
     guard isAlone else {
       // It cannot serve without the others. But its former peers would count on entries and votes that it lacks.

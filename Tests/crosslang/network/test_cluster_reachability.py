@@ -154,13 +154,9 @@ def test_force_new_cluster_acts_once():
         survivor.start()
         assert len(cluster.member_list()) == 2
         put(joiner)
-        # A start without the flag arms it again.
-        survivor.kill()
-        survivor.flags.remove("--force-new-cluster")
-        survivor.start()
+        # As after a second fencing.
         joiner.kill()
         survivor.kill()
-        survivor.flags.append("--force-new-cluster")
         survivor.start()
         assert len(cluster.member_list()) == 1
 

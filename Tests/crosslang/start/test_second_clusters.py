@@ -92,6 +92,16 @@ def test_a_recovered_member_does_not_start_beside_its_cluster(left_behind):
     assert value(first.start()) == "old"
 
 
+def test_a_member_that_is_restored_alone_does_not_start_beside_its_cluster(left_behind, tmp_path):
+    """Its flags name no peer, so only their calls reveal them."""
+    first = left_behind.members[0]
+    first.initial_cluster = f"{first.name}={first.peer_url}"
+    shutil.rmtree(data(first))
+    stores.martletutl("snapshot", "restore", tmp_path / "snapshot.db", f"--data-dir={data(first)}", f"--name={first.name}",
+                      f"--initial-cluster={first.initial_cluster}", f"--initial-advertise-peer-urls={first.peer_url}")
+    assert RUNS in starts.refusal(first)
+
+
 @contextlib.contextmanager
 def silent(members: list[Member]):
     for member in members:
