@@ -76,14 +76,19 @@ package struct KeyUsage: Sendable {
     finish()
   }
 
-  /// The entry whose deleted and overwritten values take the most, with their size. It reads the whole history.
-  package func largestHistory(_ connection: Connection) async throws -> (name: [UInt8], bytes: Int)?
-  {
+  /// The entry whose deleted and overwritten values take the most, with their size. It reads the whole history below `outer`,
+  /// which may be shorter than the prefix of the current keys.
+  package func largestHistory(
+    below outer: [UInt8],
+    _ connection: Connection
+  ) async throws -> (name: [UInt8], bytes: Int)? {
     var sums: [[UInt8]: Int] = [:]
-    _ = try await connection.forEachChange(prefix: prefix, from: 1, includesPrevious: true) {
+    _ = try await connection.forEachChange(prefix: outer, from: 1, includesPrevious: true) {
       event in
       guard let old = event.previous else { return }
-      let name: [UInt8] = old.key.withUnsafeBytes { entry(of: $0).name }
+      let name: [UInt8] = old.key.withUnsafeBytes {
+        entry(of: $0, from: sharedLength(with: old.key)).name
+      }
       guard sums.count < Self.historyEntriesMax || sums[name] != nil else { return }
       sums[name, default: 0] += old.key.count + old.value.count
     }
@@ -152,8 +157,15 @@ package struct KeyUsage: Sendable {
     }
   }
 
-  private func entry(of name: UnsafeRawBufferPointer) -> Entry {
-    var end = prefix.count
+  /// The length of the prefix, or for a key outside it, of the directory that contains both.
+  private func sharedLength(with key: [UInt8]) -> Int {
+    let common: Int = Array(zip(key, prefix).prefix { $0 == $1 }).count
+    guard common < prefix.count else { return common }
+    return prefix[..<common].lastIndex(of: UInt8(ascii: "/")).map { $0 + 1 } ?? 0
+  }
+
+  private func entry(of name: UnsafeRawBufferPointer, from start: Int? = nil) -> Entry {
+    var end: Int = start ?? prefix.count
     if !countsLeadingSlash, end < name.count, name[end] == UInt8(ascii: "/") { end += 1 }
     for _ in 0..<depth {
       guard let slash = name[end...].firstIndex(of: UInt8(ascii: "/")) else {

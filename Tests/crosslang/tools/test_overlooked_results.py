@@ -1,5 +1,6 @@
 """Results that a script or an operator must not overlook."""
 
+import random
 import subprocess
 
 import pytest
@@ -25,7 +26,7 @@ def test_a_transaction_that_does_nothing_fails(tmp_path):
 def test_usage_names_the_prefix_whose_deleted_keys_fill_the_store():
     with Member("martlet") as member:
         succeed(member, "put", "config/a", "v")
-        for number in range(20):
-            succeed(member, "put", f"jobs/{number}", "x" * 100_000)
+        for number in range(30):
+            succeed(member, "put", f"jobs/{number}", random.Random(number).randbytes(60_000).hex())
         succeed(member, "del", "jobs/", "--prefix")
         assert "largest history is that of" in (errors := succeed(member, "usage").stderr) and "jobs/" in errors

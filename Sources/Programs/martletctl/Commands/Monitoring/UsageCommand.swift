@@ -47,7 +47,7 @@ enum UsageCommand {
         try printJSON(usage, account)
       } else {
         printTable(usage, invocation.printer)
-        if let account { try await printHistory(account, usage, connection) }
+        if let account { try await printHistory(account, usage, below: prefix, connection) }
       }
     }
   }
@@ -56,6 +56,7 @@ enum UsageCommand {
   private static func printHistory(
     _ account: Etcdserverpb.StatusResponse,
     _ usage: KeyUsage,
+    below prefix: [UInt8],
     _ connection: Connection
   ) async throws {
     guard account.dbSizeHistory >= max(historyBytesMin, account.dbSizeLive / 10) else { return }
@@ -66,7 +67,7 @@ enum UsageCommand {
         + "To discard the history: martletctl compaction \(account.header?.revision ?? 0)"
     )
     guard account.dbSizeHistory > max(account.dbSizeLive, 2 * Int64(usage.total.oldBytes)),
-      let (name, bytes) = try await usage.largestHistory(connection)
+      let (name, bytes) = try await usage.largestHistory(below: prefix, connection)
     else { return }
     Streams.warn(
       "The largest history is that of \(KeyText.quoted(name)), with \(ByteCount.text(bytes))."
