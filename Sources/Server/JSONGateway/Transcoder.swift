@@ -63,6 +63,8 @@ package struct JSONMessageSequence {
 
   private static let writes: Set<String> = [
     "etcdserverpb.PutRequest", "etcdserverpb.DeleteRangeRequest", "etcdserverpb.TxnRequest",
+    "etcdserverpb.LeaseGrantRequest", "etcdserverpb.MemberAddRequest", "v3lockpb.LockRequest",
+    "v3electionpb.CampaignRequest",
   ]
 
   package init(_ descriptor: MessageDescriptor, text: [UInt8]) {

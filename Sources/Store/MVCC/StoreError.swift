@@ -16,7 +16,7 @@ package enum StoreError: Error, Equatable, Sendable {
   case duplicateKey
   /// A sort order or target outside its enum.
   case invalidSortOption
-  /// A compare's result or target outside its enum.
+  /// A compare's result or target outside its enum, or an operand of another target.
   case invalidCompare
   /// The revision asked for has been compacted.
   case compacted

@@ -160,6 +160,7 @@ private let matrix: [(operations: [Pb.RequestOp], isRefused: Bool)] = [
       (Pb.TxnRequest(compare: [Pb.Compare()]), .keyNotProvided),
       (Pb.TxnRequest(compare: [.init(result: .init(rawValue: 4), key: [1])]), .invalidCompare),
       (Pb.TxnRequest(compare: [.init(target: .init(rawValue: 5), key: [1])]), .invalidCompare),
+      (Pb.TxnRequest(compare: [.init(key: [1], targetUnion: .value([1]))]), .invalidCompare),
       (Pb.TxnRequest(success: [value]), .valueProvided),
       (Pb.TxnRequest(success: [sort]), .invalidSortOption),
       (Pb.TxnRequest(success: [put("k"), put("k"), empty]), .keyNotFound),

@@ -58,8 +58,9 @@ extension Store {
     if used > maxOperations || depth > txnDepthMax { throw .tooManyOperations }
     for compare in request.compare {
       if compare.key.isEmpty { throw .keyNotProvided }
-      // Such a compare would hold, and so guard nothing.
-      guard (0...3).contains(compare.result.rawValue), (0...4).contains(compare.target.rawValue)
+      // Such a compare would not guard what it was meant to.
+      guard (0...3).contains(compare.result.rawValue), (0...4).contains(compare.target.rawValue),
+        !compare.ignoresOperand
       else { throw .invalidCompare }
     }
     let rest = maxOperations - used
@@ -140,5 +141,19 @@ extension Store {
       }
     }
     return true
+  }
+}
+
+extension Etcdserverpb.Compare.View {
+  /// Whether the operand belongs to another target, as when the target was omitted. Zero stands in for it then.
+  fileprivate var ignoresOperand: Bool {
+    switch targetUnion {
+    case .version(let number): target != .version && number != 0
+    case .createRevision(let number): target != .create && number != 0
+    case .modRevision(let number): target != .mod && number != 0
+    case .lease(let number): target != .lease && number != 0
+    case .value(let bytes): target != .value && !bytes.isEmpty
+    case nil: false
+    }
   }
 }

@@ -31,7 +31,7 @@ extension PublicCalls {
     await call("KeyValueStore.put", .write) { try await client.put(own, 1) }
     await call("KeyValueStore.put", .write) { try await client.put(own, 1, ttl: .seconds(60)) }
     await call("KeyValueStore.transact", .write) {
-      try await client.transact { try $0.put(own, await $0.get(own) ?? 0) }
+      try await client.transact { try $0.update(own, await $0.get(own) ?? 0) }
     }
     await call("Leases.grant KV.bind Leases.keepAlive Leases.revoke", .write) {
       let lease: LeaseID = try await newLease()
