@@ -1,6 +1,5 @@
+import MartletRPCServer
 import Testing
-
-@testable import MartletRPCServer
 
 @Suite struct BrowserPolicyTests {
   private typealias Fields = [String: String]

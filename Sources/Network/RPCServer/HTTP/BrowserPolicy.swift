@@ -7,14 +7,14 @@ import NIOCore
 /// Requests of other programs are always served, under any host name. The decision rests on headers that a page cannot
 /// remove from its requests.
 package struct BrowserPolicy: Sendable {
-  enum Verdict: Equatable {
+  package enum Verdict: Equatable {
     /// `reader` is the value of `Access-Control-Allow-Origin`; nil if no page may read the response.
     case serve(reader: String?)
     case refuse
   }
 
   /// Returns a header's value by its name in lower case.
-  typealias Headers = (String) -> String?
+  package typealias Headers = (String) -> String?
 
   private let origins: Set<String>
   private let ownHosts: Set<String>
@@ -29,7 +29,7 @@ package struct BrowserPolicy: Sendable {
     self.ownHosts = Set(ownHosts.map { $0.lowercased() } + ["localhost"])
   }
 
-  func verdict(method: String, header: Headers) -> Verdict {
+  package func verdict(method: String, header: Headers) -> Verdict {
     if origins.contains("*") { return .serve(reader: "*") }
     if let origin = header("origin") {
       if origins.contains(origin) { return .serve(reader: origin) }
