@@ -33,12 +33,20 @@ def assert_refused(member: Member, message: str) -> None:
 @pytest.mark.parametrize("flag, line, message", [
     ("--encryption-key-file=key", "", "--encryption-key-file asks for protection"),
     ("--client-cert-auth", "", "--client-cert-auth asks for protection"),
+    ("--host-whitelist=a", "host-whitelist: [a, b]", "--host-whitelist asks for protection"),
     ("--log-level=info", "encryption-keyfile: key", "Set encryption-key-file in")])
 def test_a_setting_that_a_file_would_ignore(tmp_path, flag, line, message):
     with contextlib.closing(Member("martlet", [f"--config-file={tmp_path}/etcd.yaml", flag])) as member:
         (tmp_path / "etcd.yaml").write_text(
             f"listen-client-urls: http://{member.endpoint}\nlisten-peer-urls: {member.peer_url}\n{line}\n")
         assert_refused(member, message)
+
+
+def test_a_flag_that_says_the_same_as_the_file(tmp_path):
+    with contextlib.closing(Member("martlet", [f"--config-file={tmp_path}/etcd.yaml"])) as member:
+        (tmp_path / "etcd.yaml").write_text(
+            f"listen-client-urls: http://{member.endpoint}\nlisten-peer-urls: {member.peer_url}\nhost-whitelist: [a, b]\n")
+        assert starts.check(member, "--host-whitelist=b,a")["ok"]
 
 
 @pytest.mark.parametrize("side, prefix", [("client", ""), ("peer", "peer-")])

@@ -27,6 +27,15 @@ struct IgnoredSetting {
     return isOn && flags.contains(flag) ? flag : nil
   }
 
+  /// Whether the setting says something else than `effective`, the value of the flag that it asks for. The order of a
+  /// list does not matter. etcd ignores an old name beside the new one, and scripts use such names for their clients.
+  func contradicts(_ effective: String) -> Bool {
+    guard NearestName.find(misspelled: meaning, among: Self.synonyms.keys.sorted()) == nil else {
+      return false
+    }
+    return Set(TextList.items(value)) != Set(TextList.items(effective))
+  }
+
   private var value: String {
     let text: String = TextList.trimmed(text)
     return EnvironmentText.unquoted(text) ?? text

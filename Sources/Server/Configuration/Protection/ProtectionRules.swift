@@ -22,6 +22,13 @@ package struct ProtectionRules {
     "peer-client-cert-auth": "peer-trusted-ca-file", "backup-key-file": "encryption-key-file",
   ]
 
+  /// Any value of these gives the same protection: they are switches, the member's own certificate, or have only one
+  /// value besides the default.
+  private static let unspecific: Set<String> = [
+    "cert-file", "auto-tls", "client-cert-auth", "peer-cert-file", "peer-auto-tls",
+    "peer-client-cert-auth", "tls-min-version",
+  ]
+
   package init(_ configuration: ServerConfiguration) {
     self.configuration = configuration
     clients = ProtectedPort(clientsOf: configuration)
@@ -38,11 +45,12 @@ package struct ProtectionRules {
     try errors.check()
   }
 
-  /// Throws if one of `ignored` asks for a protection that the configuration lacks.
+  /// Throws if one of `ignored` asks for a protection that the configuration lacks, or has with another value.
   func check(ignored: [IgnoredSetting]) throws(ConfigurationError) {
     var errors = ConfigurationErrors()
     for setting in ignored {
-      guard let flag = setting.request(among: Self.protections), !hasProtection(of: flag) else {
+      guard let flag = setting.request(among: Self.protections), !isHonoured(setting, as: flag)
+      else {
         continue
       }
       errors.add(
@@ -81,20 +89,30 @@ package struct ProtectionRules {
     return isInImage && clients.isOnNetwork && !isSet("trusted-ca-file")
   }
 
-  private func hasProtection(of flag: String) -> Bool {
-    if isSet(flag) || Self.substitutes[flag].map(isSet) == true { return true }
+  private func isHonoured(_ setting: IgnoredSetting, as flag: String) -> Bool {
+    if isIrrelevant(flag) { return true }
+    if flag == "root-password" { return configuration.rootPassword != nil }
+    guard let effective = value(of: flag) ?? Self.substitutes[flag].flatMap(value(of:)) else {
+      return false
+    }
+    return Self.unspecific.contains(flag) || !setting.contradicts(effective)
+  }
+
+  /// Whether the member has nothing that the flag could protect.
+  private func isIrrelevant(_ flag: String) -> Bool {
     if configuration.managed?.keepsOldAccess == false, SavedSettings.isReplacedByAdoption(flag) {
       return true
     }
-    switch flag {
-    case "root-password": return configuration.rootPassword != nil
-    case "tls-min-version", "cipher-suites":
+    if flag == "tls-min-version" || flag == "cipher-suites" {
       return !["cert-file", "auto-tls", "peer-cert-file", "peer-auto-tls"].contains(where: isSet)
-    default: return flag.hasPrefix("peer-") && !peers.isOnNetwork
     }
+    return flag.hasPrefix("peer-") && !peers.isOnNetwork
   }
 
-  private func isSet(_ flag: String) -> Bool {
-    FlagTable.flag(flag)?.changedText(in: configuration)?.isEmpty == false
+  private func isSet(_ flag: String) -> Bool { value(of: flag) != nil }
+
+  /// Nil if the flag is empty, or has its default.
+  private func value(of flag: String) -> String? {
+    FlagTable.flag(flag)?.changedText(in: configuration).flatMap { $0.isEmpty ? nil : $0 }
   }
 }

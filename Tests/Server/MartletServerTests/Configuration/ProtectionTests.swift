@@ -113,6 +113,21 @@ struct ProtectionTests {
 
   private static let ordinary: [MemberInvocation] = [
     MemberInvocation(
+      "a file with the same list in another order",
+      flags: "--host-whitelist=a,b",
+      file: "host-whitelist: [b, a]"
+    ),
+    MemberInvocation("a file with another certificate", flags: "--cert-file=old", file: k3sFile),
+    MemberInvocation(
+      "an old name with another value",
+      variables: "\(kubesprayVariables) ETCD_CA_FILE=old"
+    ),
+    MemberInvocation(
+      "the backup's key as a file's only key",
+      flags: "--backup-key-file=k",
+      file: "encryption-key-file: k"
+    ),
+    MemberInvocation(
       "a file beside variables that say the same",
       variables: kubesprayVariables,
       file: k3sFile
@@ -193,6 +208,22 @@ struct ProtectionTests {
 
   /// Each is named by a part of its error.
   private static let mistakes: [MemberInvocation] = [
+    MemberInvocation("--trusted-ca-file asks for", flags: "--trusted-ca-file=other", file: k3sFile),
+    MemberInvocation(
+      "ETCD_ENCRYPTION_KEY_FILE asks for",
+      variables: "ETCD_ENCRYPTION_KEY_FILE=new",
+      file: "encryption-key-file: old"
+    ),
+    MemberInvocation(
+      "--host-whitelist asks for",
+      flags: "--host-whitelist=a",
+      file: "host-whitelist: [a, b]"
+    ),
+    MemberInvocation(
+      "--tls-min-version asks for",
+      flags: "--tls-min-version=TLS1.3",
+      file: k3sFile + "\ntls-min-version: TLS1.2"
+    ),
     MemberInvocation("Set encryption-key-file in", flags: "--encryption-key-file=k", file: ""),
     MemberInvocation(
       "--client-cert-auth asks for protection",
