@@ -146,8 +146,8 @@ def test_removed_members_erase_their_keys(tmp_path):
         file = tmp_path / "admin.yaml"
         c = cluster.member("c", cluster.invite(), [f"--admin-config={file}"]).start()
         secrets = authority_secrets(a)
-        assert file.exists() and files_with(secrets, c.data)
         c.stop()
+        assert file.exists() and files_with(secrets, c.data)
         remove(cluster, c, via=b)
         assert_has_no_keys(cluster, c.start(wait=False), secrets, file)
 
