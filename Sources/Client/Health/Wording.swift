@@ -1,4 +1,3 @@
-import MartletBase
 import MartletKeyTools
 
 /// Phrases for people.
@@ -12,10 +11,6 @@ package enum Wording {
   static func clause(_ reason: String) -> String {
     let isWord = reason.dropFirst().first?.isLowercase == true
     return isWord ? reason.prefix(1).lowercased() + reason.dropFirst() : reason
-  }
-
-  static func argument(_ text: String, or placeholder: String) -> String {
-    ShellText.argument(text, or: placeholder)
   }
 
   /// `1 member`, `3 members`.
