@@ -506,7 +506,7 @@ def test_a_hung_disk_delays_no_request(stubs, tmp_path):
         while not reported(server)[0]:
             assert count < 20_000, "the buffer has no bound"
             # Each byte takes six in the log. Requests are rejected until the write counts as hung.
-            for _ in range(20):
+            for _ in range(200):
                 count += is_executed(server, b"\1" * (200_000 if count < 40 else 300))
         lost, reason = reported(server)
         assert "too slow" in reason
