@@ -119,7 +119,8 @@ def test_a_corruption_alarm_ends_the_trust_in_earlier_base_snapshots(site):
 
 @pytest.mark.exhaustive
 def test_encryption_is_turned_on_and_its_key_replaced_during_a_restart(site):
-    primary, standby = site.begin(), site.standby("--standby-unencrypted")
+    primary, standby = site.begin(), site.standby()
+    standby.flags.append("--standby-unencrypted")
     key, old = site.folder / "key", site.folder / "old"
     for file in (key, old):
         file.write_text("1a" * 32)
