@@ -90,8 +90,8 @@ extension ServerConfiguration {
     let hasOwn = !tls.clientCertificateFile.isEmpty
     dialing.certificateFile = hasOwn ? tls.clientCertificateFile : tls.certificateFile
     dialing.keyFile = hasOwn ? tls.clientKeyFile : tls.keyFile
-    // There is no authority to verify certificates that members make for themselves.
-    dialing.skipsVerification = !tls.hasFiles
+    // No public authority can verify the certificates that members make for themselves.
+    dialing.skipsVerification = !tls.hasFiles && tls.trustedCAFile.isEmpty
     return PeerSecurityPlan(listening: plan(settings, for: listeners), dialing: dialing)
   }
 }

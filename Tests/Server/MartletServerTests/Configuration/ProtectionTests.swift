@@ -309,6 +309,12 @@ struct ProtectionTests {
     #expect(error.contains(invocation.testDescription), "\(error)")
   }
 
+  @Test(arguments: [[], ["--peer-trusted-ca-file=ca"]])
+  func aPeerAuthorityAlsoAppliesWithAutomaticTLS(authority: [String]) throws {
+    let resolved = try load(["--peer-auto-tls"] + authority).configuration.resolve()
+    #expect(resolved.peerSecurity?.dialing.skipsVerification == authority.isEmpty)
+  }
+
   @Test func discoveryWithAuthoritiesUsesTLS() throws {
     let flags: [String] = [
       "--discovery-token=t", "--discovery-endpoints=d:1", "--discovery-cacert=ca",
