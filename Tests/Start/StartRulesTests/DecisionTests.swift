@@ -109,6 +109,7 @@ struct DecisionTests {
 
     /// Nil for a refusal.
     mutating func decide() -> StartStep? {
+      if case .listen = try? facts.nextStep() { facts.callers = [] }
       if case .ask = try? facts.nextStep() {
         facts.responses = state.map { [PeerResponse($0, ids: ["a": id])] } ?? []
       }

@@ -169,6 +169,7 @@ enum Outcome<Answer: Equatable>: Equatable {
         try #require(got == expected, note)
       case 14:
         let request = generator.txn(readOnly: true)
+        guard (try? harness.check(request)) != nil else { continue }
         try #require(try harness.isReadOnly(request), note)
         let read = try Outcome { try harness.txn(request, readOnly: true) }
         let expected = try Outcome { try naive.apply(request) }

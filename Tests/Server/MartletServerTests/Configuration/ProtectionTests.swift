@@ -1,5 +1,6 @@
 import MartletMembership
 import MartletServer
+import MartletTLS
 import Testing
 
 /// A member's flags, variables and configuration file. The first two are separated by white space.
