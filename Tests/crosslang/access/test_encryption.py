@@ -248,7 +248,7 @@ def test_missing_or_wrong_key(new_key, tmp_path):
             output = refusal(member, *flags)
             assert reason in output and "damage" not in output
             for command in [["db", "stats"], ["db", "keys"], ["db", "metadata"], ["log"],
-                            ["hashkv"], ["defrag"], ["snapshot", "save", tmp_path / "s.db"]]:
+                            ["hashkv"], ["defrag"], ["snapshot", "save", tmp_path / "s.db", "--unencrypted"]]:
                 done = utl(*command, f"--data-dir={data(member)}", *flags, check=False)
                 assert (done.returncode, done.stdout) == (1, "") and reason in done.stderr
         assert fingerprint(data(member)) == before
@@ -439,7 +439,7 @@ def test_tools_report_a_damaged_store(is_encrypted, new_key, tmp_path):
         store.write_bytes(content)
         for command in [["db", "stats", *source], ["db", "metadata", *source], ["hashkv", *source],
                         ["db", "keys", *source], ["defrag", *source],
-                        ["snapshot", "save", tmp_path / "s.db", *source],
+                        ["snapshot", "save", tmp_path / "s.db", "--unencrypted", *source],
                         ["snapshot", "status", store, *flags],
                         ["snapshot", "restore", store, "--skip-hash-check", *flags,
                          f"--data-dir={tmp_path}/restored"]]:

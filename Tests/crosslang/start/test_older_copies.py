@@ -21,11 +21,11 @@ def test_the_copy_of_a_forced_member_can_be_forced():
         first.stop()
         first.flags.append("--force-new-cluster")
         put(first.start(), "k")
-        succeed(first, "member", "add", "lost", "--peer-urls=http://127.0.0.1:1")
+        succeed(first, "member", "add", "lost", "--peer-urls=http://127.0.0.1:1", "--learner")
         first.kill()
         assert starts.check(first)["action"] == "restart"
         shell(first, "mv data original; cp -a original data")
-        put(first.start(), "after")
+        assert "lost" not in succeed(first.start(), "member", "list").stdout
 
 
 @pytest.mark.parametrize("is_running", [True, False])
