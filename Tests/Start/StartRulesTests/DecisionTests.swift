@@ -109,9 +109,13 @@ struct DecisionTests {
 
     /// Nil for a refusal.
     mutating func decide() -> StartStep? {
-      if case .listen = try? facts.nextStep() { facts.callers = [] }
-      if case .ask = try? facts.nextStep() {
-        facts.responses = state.map { [PeerResponse($0, ids: ["a": id])] } ?? []
+      // A forced start asks before it listens.
+      for _ in 0..<2 {
+        switch try? facts.nextStep() {
+        case .listen: facts.callers = []
+        case .ask: facts.responses = state.map { [PeerResponse($0, ids: ["a": id])] } ?? []
+        default: break
+        }
       }
       return try? facts.nextStep()
     }
