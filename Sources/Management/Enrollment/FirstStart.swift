@@ -143,7 +143,7 @@ package struct FirstStart: Sendable {
             ? "" : " For new authorities, repeat the command with --recovery-key-file=\"\".")
       )
     }
-    renewer.update { $0.authorities = $0.authorities.recovering(table, with: key) }
+    renewer.recoverAuthorities(from: table)
     guard await renewer.waitUntilSaved(atMost: Self.warningInterval) else {
       throw SetupError("cannot save the certificate authorities; see the log.")
     }

@@ -104,12 +104,15 @@ package struct DataFacts {
   package struct Store {
     package let metadata: StoredMetadata
     let installed: LogMark?
+    /// The encoded `CredentialTable`.
+    package let credentials: [UInt8]?
 
     /// Nil for a store that was never written.
     package init?(reading value: (String) throws -> [UInt8]?) throws {
       guard let metadata = try StoredMetadata(value) else { return nil }
       self.metadata = metadata
       installed = try value(StoredMetadata.installKey).map { try LogMark(decoding: $0) }
+      credentials = try value(Martletpb.CredentialTable.metadataKey)
     }
   }
 

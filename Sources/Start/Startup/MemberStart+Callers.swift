@@ -1,9 +1,13 @@
 import Logging
 import MartletBase
 import MartletConfiguration
+import MartletEnrollment
+import MartletInternalProto
 import MartletMember
 import MartletMembership
 import MartletPeer
+import MartletProto
+import MartletStartRules
 import NIOCore
 import Synchronization
 
@@ -24,6 +28,10 @@ extension MemberStart {
       callers.urls.withLock { $0.formUnion(urls.prefix(max(0, Self.callersMax - $0.count))) }
     }
     let transport = try PeerTransport(peer, handlers: handlers, tls: makeTLS(), logger: logger)
+    // The former peers of a restored member trust only the authorities in its data.
+    if let credentials = facts.directory.data?.store?.credentials {
+      try renewer?.recoverAuthorities(from: Martletpb.CredentialTable(decoding: credentials))
+    }
     listeners = nil
     do {
       _ = try await transport.listen(on: configuration.peerListeners)

@@ -102,6 +102,23 @@ def test_a_member_that_is_restored_alone_does_not_start_beside_its_cluster(left_
     assert RUNS in starts.refusal(first)
 
 
+def test_a_member_with_the_recovery_key_does_not_start_beside_its_cluster(tmp_path):
+    key, snapshot = tmp_path / "recovery.key", tmp_path / "snapshot.db"
+    with ManagedCluster(3) as cluster:
+        *others, last = cluster.members
+        cluster.ctl("authority", "recovery-key", str(key))
+        cluster.ctl("snapshot", "save", str(snapshot), at=others[0])
+        last.stop()
+        shutil.rmtree(last.data)
+        stores.martletutl("snapshot", "restore", snapshot, f"--data-dir={last.data}")
+        last.token = None
+        last.flags = ["--keep-data", f"--recovery-key-file={key}", f"--admin-config={tmp_path}/admin.yaml"]
+        assert RUNS in last.fails()
+        for other in others:
+            other.stop()
+        last.start()
+
+
 @contextlib.contextmanager
 def silent(members: list[Member]):
     for member in members:

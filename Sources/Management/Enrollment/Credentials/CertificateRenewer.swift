@@ -2,7 +2,8 @@ package import Logging
 import MartletBase
 import MartletConfiguration
 import MartletFiles
-import MartletProto
+package import MartletInternalProto
+package import MartletProto
 import MartletReplica
 package import MartletTLS
 import MartletThreads
@@ -102,6 +103,15 @@ package final class CertificateRenewer: Sendable {
     try consumers.withLock { consumers in
       for consumer in new { try consumer(current) }
       consumers += new
+    }
+  }
+
+  /// Replaces the provisional authorities by those in `table`, in memory, if the recovery key unseals them.
+  package func recoverAuthorities(from table: Martletpb.CredentialTable) {
+    guard let recoveryKey else { return }
+    update { state in
+      let recovered: Authorities = state.authorities.recovering(table, with: recoveryKey)
+      if recovered.isRecovered { state.authorities = recovered }
     }
   }
 
