@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 import stores
-from harness import Cluster
+from harness import Cluster, paused
 from member_tools import succeed
 from support.status import Operator
 
@@ -37,7 +37,12 @@ def test_it_stops_for_good_and_the_others_continue(tmp_path, is_restored):
             stores.martletutl("snapshot", "restore", str(tmp_path / "snapshot.db"), f"--data-dir={data}", "--name=m1",
                               f"--initial-cluster={founder.initial_cluster}", *founder.flags,
                               f"--initial-advertise-peer-urls={founder.peer_url}")
-        assert founder.start(wait=False).process.wait(60) == 1
+            # Otherwise the start itself is refused.
+            with paused(others[0].process), paused(others[1].process):
+                founder.start()
+        else:
+            founder.start(wait=False)
+        assert founder.process.wait(60) == 1
         assert "a running cluster with the same ID" in founder.log()
         succeed(others[0], "put", "other", "value")
         assert succeed(others[1], "get", "key").stdout == "key\nnew\n"
