@@ -318,9 +318,9 @@ def test_a_member_without_the_snapshot_gets_it_from_the_others(small):
         for member in cluster.members[:2]:
             token = next(f for f in member.flags if f.startswith("--initial-cluster-token"))
             martletutl("snapshot", "restore", snapshot, token, *founding(member))
-        cluster.start()
-        cluster.leader()
-        late = cluster.members[2]
+            member.start(wait=False)
+        cluster.members[0].wait_until_healthy()
+        late = cluster.members[2].start()
         got = json.loads(etcdctl(late, "get", "", "--from-key", "-w", "json").stdout)
         assert got["kvs"] == expected["kvs"]
     finally:
