@@ -30,9 +30,9 @@ import Testing
     ("junk", "1 junk\r\na\r\n0\r\n\r\n"), ("junk", "1 ;x\r\na\r\n0\r\n\r\n"),
     ("sign", "+1\r\na\r\n0\r\n\r\n"), ("prefix", "0x1\r\na\r\n0\r\n\r\n"),
     ("overflow", "10000000000000001\r\na\r\n0\r\n\r\n"), ("overflow", "8000000000000000\r\n"),
-    ("issue 64517", "\r\n\r\n"), ("issue 64517", ";x\r\n\r\n"),
-    ("issue 81143", "0\r\n\n"), ("issue 81143", "0\r\nA: b\n\r\n"),
-    ("issue 81143", "0\r\nGET /a:b HTTP/1.1\r\n\r\n"), ("issue 81143", "0\r\n a: b\r\n\r\n"),
+    ("Go 64517", "\r\n\r\n"), ("Go 64517", ";x\r\n\r\n"),
+    ("Go 81143", "0\r\n\n"), ("Go 81143", "0\r\nA: b\n\r\n"),
+    ("Go 81143", "0\r\nGET /a:b HTTP/1.1\r\n\r\n"), ("Go 81143", "0\r\n a: b\r\n\r\n"),
   ])
   func malformedChunksAreRejected(reason: String, body: String) {
     #expect(outcome(Self.chunked + body) == "400")
@@ -63,10 +63,10 @@ import Testing
     ("CVE-2015-5740", "Content-Length: 1\r\nContent-Length: 2", "400"),
     ("CVE-2019-16276", "Transfer-Encoding : chunked", "400"),
     ("CVE-2022-1705", "Transfer-Encoding: \rchunked", "400"),
-    ("issue 39017", "Content-Length: +1", "400"), ("empty length", "Content-Length:", "400"),
+    ("Go 39017", "Content-Length: +1", "400"), ("empty length", "Content-Length:", "400"),
     ("list of lengths", "Content-Length: 1, 1", "400"),
     ("overflow", "Content-Length: 9223372036854775808", "400"),
-    ("issue 65505", "Content-Length: x\r\nTransfer-Encoding: chunked", "400"),
+    ("Go 65505", "Content-Length: x\r\nTransfer-Encoding: chunked", "400"),
     ("empty name", ": a", "400"), ("NUL", "A: \0", "400"), ("two hosts", "Host: h", "400"),
     ("identity", "Transfer-Encoding: identity", "501"),
     ("list of encodings", "Transfer-Encoding: gzip, chunked", "501"),
@@ -78,7 +78,7 @@ import Testing
   }
 
   @Test(arguments: [
-    ("issue 11206", "GET / HTTP/1.1\r\nHost: a/b c"), ("folded first", "GET / HTTP/1.0\r\n A: b"),
+    ("Go 11206", "GET / HTTP/1.1\r\nHost: a/b c"), ("folded first", "GET / HTTP/1.0\r\n A: b"),
     ("control character", "GET /\r HTTP/1.0"), ("version", "GET / HTTP/1.+1"),
     ("host of a URL", "GET http://a\\b/ HTTP/1.0"), ("user of a URL", "GET http://a@b/ HTTP/1.0"),
     ("chunks in HTTP/1.0", "POST / HTTP/1.0\r\nTransfer-Encoding: chunked"),
