@@ -37,7 +37,7 @@ def test_it_stops_for_good_and_the_others_continue(tmp_path, is_restored):
             stores.martletutl("snapshot", "restore", str(tmp_path / "snapshot.db"), f"--data-dir={data}", "--name=m1",
                               f"--initial-cluster={founder.initial_cluster}", *founder.flags,
                               f"--initial-advertise-peer-urls={founder.peer_url}")
-            # Otherwise the start itself is refused.
+            # Otherwise the start itself fails.
             with paused(others[0].process), paused(others[1].process):
                 founder.start()
         else:
