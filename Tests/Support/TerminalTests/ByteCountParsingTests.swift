@@ -11,6 +11,16 @@ struct ByteCountParsingTests {
   }
 
   @Test(arguments: [
+    ("10MB", "10 MB"), ("1GiB", "1.0 GiB"), ("1536MiB", "1.5 GiB"), ("10GB", "10 GB"),
+    ("1001B", "1.0 kB"), ("0B", "0 B"),
+  ])
+  func aChosenSizeKeepsItsUnit(exact: String, rounded: String) throws {
+    let size: Int64 = try #require(ByteCount.parse(exact))
+    #expect(ByteCount.exactText(size) == exact)
+    #expect(ByteCount.text(size, like: size) == rounded)
+  }
+
+  @Test(arguments: [
     "", "GiB", "-1", "1.", ".5k", "1.2.3", "1XB", "1e3", "0.5", "9223372036854775808",
     "99999999999999999999PiB", String(repeating: "9", count: 50),
   ])

@@ -43,11 +43,11 @@ def check_data(member: Member, expected: dict) -> None:
         eventually("the setting", lambda: int(call(member, "maintenance/status", token)["dbSizeQuota"]) == QUOTA)
 
 
-def wait_until_current(member: Member) -> None:
+def wait_until_current(member: Member, level: int) -> None:
     def versions() -> tuple[float, float]:
         metrics = damage.metrics(member)
         return metrics["martlet_feature_level"], metrics["martlet_store_format"]
-    eventually(f"level 8 and format 4 at {member.name}", lambda: versions() == (8, 4))
+    eventually(f"level {level} and format 4 at {member.name}", lambda: versions() == (level, 4))
 
 
 @pytest.mark.parametrize(("absent", "flags"), [
@@ -70,11 +70,11 @@ def test_two_members_start_and_the_third_returns(archive: pathlib.Path, absent, 
             member.wait_until_healthy()
             check_data(member, expected)
             etcdctl(member, ROOT_LOGIN, "put", f"after/{member.name}", "v")
-            wait_until_current(member)
+            wait_until_current(member, 8)
 
         stack.callback(late.close)
         check_data(late.start(), expected)
-        wait_until_current(late)
+        wait_until_current(late, 9)
         assert bool(damage.logged(late, "applied snapshot")) == (flags == SHORT_LOG)
         assert etcdctl(late, ROOT_LOGIN, "get", "--prefix", "after/", "--keys-only").stdout.split() == [
             f"after/{member.name}" for member in early]
@@ -84,8 +84,6 @@ def test_two_members_start_and_the_third_returns(archive: pathlib.Path, absent, 
             assert etcdctl(member, ROOT_LOGIN, "get", "leased").stdout == ""
             hashes.add(call(member, "maintenance/hashkv", log_in(member))["hash"])
         assert len(hashes) == 1
-        # A prefix at its limit is a warning.
-        etcdctl(late, ROOT_LOGIN, "del", "limited/1")
         Operator(members, ROOT_LOGIN).wait_until_healthy()
         assert etcdctl(late, ROOT_LOGIN, "alarm", "list").stdout == ""
         assert not any(map(damage.repairs, members)), "a repair would hide wrong data"

@@ -1,10 +1,10 @@
 import MartletProto
 import MartletRPC
 
-/// A Martlet cluster's limits for prefixes and users. The calls require the root role.
+/// A Martlet cluster's limits for prefixes, users and roles. Changes require the root role.
 ///
 /// All calls are idempotent; a repeated `remove` returns false. Besides the common errors of ``ClientError``, `set` throws
-/// `invalidArgument` for a number below 1, and `other` if the server rejects the limit or has too many.
+/// `invalidArgument` for a number below 1, and `other` if the server rejects the limit, has too many, or is too old for it.
 public struct ClusterLimits: Sendable {
   var scope: CallScope
 
@@ -44,11 +44,14 @@ public struct ClusterLimits: Sendable {
     public var bytesMax: Int64?
     public var keys: Int64
     public var keysMax: Int64?
+    /// The approximate disk space of the history; 0 without `bytesMax`.
+    public var historyBytes: Int64
     /// The rejected requests, summed over the members since each started.
     public var rejections: Int64
   }
 
-  /// The limits of a user on each member, which are nil if unlimited, and their use on the busiest member.
+  /// The limits of a user, or of all users of a role together, which are nil if unlimited, and their use. Leases count in the
+  /// whole cluster. The other limits apply on each member, and their use is that of the busiest member.
   public struct User: Sendable {
     public var name: String
     /// Requests per second.
@@ -56,6 +59,14 @@ public struct ClusterLimits: Sendable {
     public var rateMax: Double?
     public var watches: Int64
     public var watchesMax: Int64?
+    /// Bytes of responses and watch events per second.
+    public var readRate: Int64
+    public var readRateMax: Int64?
+    /// Bytes of write requests per second.
+    public var writeRate: Int64
+    public var writeRateMax: Int64?
+    public var leases: Int64
+    public var leasesMax: Int64?
     /// The rejected requests, summed over the members since each started.
     public var rejections: Int64
   }
@@ -65,10 +76,11 @@ public struct ClusterLimits: Sendable {
     public var header: ResponseHeader
     public var prefixes: [Prefix] = []
     public var users: [User] = []
+    public var roles: [User] = []
     public var missingMembers: [Cluster.MissingMember]
   }
 
-  /// All limits with their use.
+  /// The limits with their use. A user without the root role gets only those that apply to that user.
   public func list() async throws(ClientError) -> List {
     let response = try await scope.call("Limits/ListLimits", .read) {
       attempt async throws(RPCError) in
@@ -81,16 +93,9 @@ public struct ClusterLimits: Sendable {
     for use in response.limits {
       guard let limit = use.limit else { continue }
       if limit.subject == .user {
-        list.users.append(
-          User(
-            name: limit.name.text,
-            rate: Double(use.rate),
-            rateMax: limit.rate > 0 ? Double(limit.rate) : nil,
-            watches: use.watches,
-            watchesMax: WireValues.optional(limit.watches),
-            rejections: use.rejections
-          )
-        )
+        list.users.append(User(limit, use))
+      } else if limit.subject == .role {
+        list.roles.append(User(limit, use))
       } else if limit.subject == .prefix, limit.name.starts(with: scope.prefix) {
         list.prefixes.append(
           Prefix(
@@ -99,6 +104,7 @@ public struct ClusterLimits: Sendable {
             bytesMax: WireValues.optional(limit.bytes),
             keys: use.keys,
             keysMax: WireValues.optional(limit.keys),
+            historyBytes: use.historyBytes,
             rejections: use.rejections
           )
         )
@@ -113,9 +119,7 @@ public struct ClusterLimits: Sendable {
     bytes: Change = .unchanged,
     keys: Change = .unchanged
   ) async throws(ClientError) {
-    _ = try await set(
-      .init(subject: .prefix, name: scope.key(prefix), bytes: bytes.wire(), keys: keys.wire())
-    )
+    try await set(.init(subject: .prefix, name: scope.key(prefix)), [.bytes: bytes, .keys: keys])
   }
 
   /// Limits a user's requests per second and open watches on each member.
@@ -124,8 +128,37 @@ public struct ClusterLimits: Sendable {
     rate: Change = .unchanged,
     watches: Change = .unchanged
   ) async throws(ClientError) {
-    _ = try await set(
-      .init(subject: .user, name: user.bytes, rate: rate.wire(), watches: watches.wire())
+    try await set(user: user, rate: rate, watches: watches, leases: .unchanged)
+  }
+
+  /// Limits a user's requests per second, open watches, and bytes read and written per second on each member, and the user's
+  /// leases in the cluster.
+  public func set(
+    user: String,
+    rate: Change = .unchanged,
+    watches: Change = .unchanged,
+    readRate: Change = .unchanged,
+    writeRate: Change = .unchanged,
+    leases: Change = .unchanged
+  ) async throws(ClientError) {
+    try await set(
+      .init(subject: .user, name: user.bytes),
+      [.rate: rate, .watches: watches, .readRate: readRate, .writeRate: writeRate, .leases: leases]
+    )
+  }
+
+  /// Limits all present and future users of a role together, as if they were one user.
+  public func set(
+    role: String,
+    rate: Change = .unchanged,
+    watches: Change = .unchanged,
+    readRate: Change = .unchanged,
+    writeRate: Change = .unchanged,
+    leases: Change = .unchanged
+  ) async throws(ClientError) {
+    try await set(
+      .init(subject: .role, name: role.bytes),
+      [.rate: rate, .watches: watches, .readRate: readRate, .writeRate: writeRate, .leases: leases]
     )
   }
 
@@ -141,13 +174,50 @@ public struct ClusterLimits: Sendable {
     try await set(.init(subject: .user, name: user.bytes))
   }
 
+  /// Removes the limits of a role. Returns whether there were any.
+  @discardableResult
+  public func remove(role: String) async throws(ClientError) -> Bool {
+    try await set(.init(subject: .role, name: role.bytes))
+  }
+
+  private func set(
+    _ subject: Martletpb.Limit,
+    _ changes: KeyValuePairs<LimitResource, Change>
+  ) async throws(ClientError) {
+    var limit: Martletpb.Limit = subject
+    for (resource, change) in changes { limit[resource] = try change.wire() }
+    _ = try await set(limit)
+  }
+
   private func set(_ limit: Martletpb.Limit) async throws(ClientError) -> Bool {
     let request = Martletpb.SetLimitRequest(limit: limit)
     let response = try await scope.call("Limits/SetLimit", .write) {
       attempt async throws(RPCError) in
       try await LimitsClient(attempt.client).setLimit(request, options: attempt.options)
     }
+    if let problem = response.omission(of: limit) {
+      throw ClientError(.other, problem, outcome: .unknown)
+    }
     return response.existed
+  }
+}
+
+extension ClusterLimits.User {
+  fileprivate init(_ limit: Martletpb.Limit, _ use: Martletpb.LimitUse) {
+    self.init(
+      name: limit.name.text,
+      rate: Double(use.rate),
+      rateMax: limit.rate > 0 ? Double(limit.rate) : nil,
+      watches: use.watches,
+      watchesMax: WireValues.optional(limit.watches),
+      readRate: use.readRate,
+      readRateMax: WireValues.optional(limit.readRate),
+      writeRate: use.writeRate,
+      writeRateMax: WireValues.optional(limit.writeRate),
+      leases: use.leases,
+      leasesMax: WireValues.optional(limit.leases),
+      rejections: use.rejections
+    )
   }
 }
 

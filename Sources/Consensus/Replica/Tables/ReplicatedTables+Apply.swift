@@ -47,13 +47,13 @@ extension ReplicatedTables {
   ) throws(RequestError) -> Martletpb.SetLimitResponse {
     guard featureLevel >= .limits else { throw .featureLevelTooLow }
     guard let change = request?.limit, change.problem == nil else { throw .invalidLimit }
+    guard !change.isOfLevel9 || featureLevel >= .teams else { throw .featureLevelTooLow }
     var table = limits
     let existed = table.limit(like: change) != nil
     // A misspelled name would otherwise limit no user.
-    if !existed, change.restricts, change.subject == .user,
-      auth.user(AuthName(change.name)) == nil
-    {
-      throw .userNotFound
+    if !existed, change.restricts {
+      if change.subject == .user, auth.user(change.name) == nil { throw .userNotFound }
+      if change.subject == .role, auth.role(change.name) == nil { throw .roleNotFound }
     }
     guard let limit = table.set(change) else { throw .tooManyLimits }
     if table != limits { limits = table }

@@ -15,7 +15,7 @@ package struct FeatureLevel: Sendable, Hashable, Comparable, CustomStringConvert
   /// The lowest level at which a member serves.
   package static let minimum = FeatureLevel(8)
   /// The highest level that this build supports.
-  package static let supported = FeatureLevel(8)
+  package static let supported = FeatureLevel.teams
 
   /// 0, the value of a missing field, means the initial level.
   package init(_ number: UInt64) {
@@ -27,10 +27,10 @@ package struct FeatureLevel: Sendable, Hashable, Comparable, CustomStringConvert
   package var description: String { String(number) }
 
   /// This level, which this build must support, as it is stored.
-  package var requirement: Requirement { Requirement(level: self, release: Self.storedRelease) }
-
-  /// The first release that supports `supported`. It is stored data, so it changes only with that level.
-  private static let storedRelease: String = "0.5.0"
+  package var requirement: Requirement {
+    // The names are stored and hashed, so they must not change.
+    Requirement(level: self, release: self >= .teams ? "0.8.0" : "0.5.0")
+  }
 
   /// A level as the log and the store record it. It names a release, so that an older one can say what it needs.
   package struct Requirement: Sendable, Hashable, CustomStringConvertible {
@@ -59,6 +59,12 @@ extension FeatureLevel {
   package static let safeguards = FeatureLevel(7)
   /// The owners of settings, and the backup's record of CORRUPT alarms.
   package static let provenance = FeatureLevel(8)
+}
+
+// The levels above the minimum, which proposers must check too.
+extension FeatureLevel {
+  /// Limits of roles, of bytes per second and of leases; the owners of leases; the compaction of limited prefixes.
+  package static let teams = FeatureLevel(9)
 }
 
 extension FeatureLevel.Requirement {

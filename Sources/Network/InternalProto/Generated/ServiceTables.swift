@@ -526,8 +526,7 @@ extension ServiceDescriptor {
         jsonRoutes: ["/v3/martlet/load/slow"]),
     ])
 
-  /// Manages storage limits for key prefixes, and request and watch limits for users. Requires the root role when
-  /// authentication is enabled.
+  /// Manages the limits of key prefixes, users and roles.
   package static let limits = ServiceDescriptor(
     name: "martletpb.Limits",
     methods: [

@@ -5,11 +5,11 @@ public import MartletBase
 public import CMartletProto
 
 extension Martletpb {
-  /// The limit of one prefix or one user. A value of 0 means unlimited.
+  /// The limit of one prefix, user or role. A value of 0 means unlimited.
   public struct Limit: MartletProto.Message {
-    /// Whether `name` is a prefix, the default, or a user.
+    /// Whether `name` is a prefix, the default, a user or a role.
     public var subject: Martletpb.Limit.Subject = .prefix
-    /// The prefix or the user's name; at most 512 bytes. The empty prefix matches every key.
+    /// The prefix, or the name of the user or role; at most 512 bytes. The empty prefix matches every key.
     public var name: [UInt8] = []
     /// The maximum total size of a prefix's current keys and values, in bytes; 0 for unlimited.
     public var bytes: Int64 = 0
@@ -19,6 +19,14 @@ extension Martletpb {
     public var rate: Int64 = 0
     /// The maximum number of a user's open watches on each member; 0 for unlimited.
     public var watches: Int64 = 0
+    /// The maximum size of a user's responses and watch events per second on each member, in bytes; 0 for unlimited.
+    /// Requires feature level 9.
+    public var readRate: Int64 = 0
+    /// The maximum size of a user's write requests per second on each member, in bytes; 0 for unlimited. Requires feature
+    /// level 9.
+    public var writeRate: Int64 = 0
+    /// The maximum number of a user's leases in the cluster; 0 for unlimited. Requires feature level 9.
+    public var leases: Int64 = 0
 
     /// The kind of subject to which a limit applies.
     public struct Subject: ProtoEnum {
@@ -31,12 +39,15 @@ extension Martletpb {
       @inlinable public static var prefix: Self { Self(rawValue: 0) }
       /// `USER`
       @inlinable public static var user: Self { Self(rawValue: 1) }
+      /// `ROLE`
+      @inlinable public static var role: Self { Self(rawValue: 2) }
 
       /// The name in the .proto file, or the number of a value without one.
       public var description: String {
         switch rawValue {
         case 0: "PREFIX"
         case 1: "USER"
+        case 2: "ROLE"
         default: String(rawValue)
         }
       }
@@ -49,7 +60,10 @@ extension Martletpb {
       bytes: Int64 = 0,
       keys: Int64 = 0,
       rate: Int64 = 0,
-      watches: Int64 = 0
+      watches: Int64 = 0,
+      readRate: Int64 = 0,
+      writeRate: Int64 = 0,
+      leases: Int64 = 0
     ) {
       self.subject = subject
       self.name = name
@@ -57,6 +71,9 @@ extension Martletpb {
       self.keys = keys
       self.rate = rate
       self.watches = watches
+      self.readRate = readRate
+      self.writeRate = writeRate
+      self.leases = leases
     }
 
     public init() {}
@@ -86,10 +103,10 @@ extension Martletpb.Limit {
       martlet_message_at(137)
     }
 
-    /// Whether `name` is a prefix, the default, or a user.
+    /// Whether `name` is a prefix, the default, a user or a role.
     @inlinable public var subject: Martletpb.Limit.Subject { Martletpb.Limit.Subject(rawValue: Int32(bitPattern: raw.pointee.subject.rawValue)) }
 
-    /// The prefix or the user's name; at most 512 bytes. The empty prefix matches every key.
+    /// The prefix, or the name of the user or role; at most 512 bytes. The empty prefix matches every key.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
     /// The maximum total size of a prefix's current keys and values, in bytes; 0 for unlimited.
@@ -103,6 +120,17 @@ extension Martletpb.Limit {
 
     /// The maximum number of a user's open watches on each member; 0 for unlimited.
     @inlinable public var watches: Int64 { raw.pointee.watches }
+
+    /// The maximum size of a user's responses and watch events per second on each member, in bytes; 0 for unlimited.
+    /// Requires feature level 9.
+    @inlinable public var readRate: Int64 { raw.pointee.read_rate }
+
+    /// The maximum size of a user's write requests per second on each member, in bytes; 0 for unlimited. Requires feature
+    /// level 9.
+    @inlinable public var writeRate: Int64 { raw.pointee.write_rate }
+
+    /// The maximum number of a user's leases in the cluster; 0 for unlimited. Requires feature level 9.
+    @inlinable public var leases: Int64 { raw.pointee.leases }
   }
 }
 
@@ -114,6 +142,9 @@ extension Martletpb.Limit: WireMessage {
     keys = view.keys
     rate = view.rate
     watches = view.watches
+    readRate = view.readRate
+    writeRate = view.writeRate
+    leases = view.leases
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__Limit> {
@@ -124,6 +155,9 @@ extension Martletpb.Limit: WireMessage {
     raw.pointee.keys = keys
     raw.pointee.rate = rate
     raw.pointee.watches = watches
+    raw.pointee.read_rate = readRate
+    raw.pointee.write_rate = writeRate
+    raw.pointee.leases = leases
     return raw
   }
 }
@@ -273,7 +307,7 @@ extension Martletpb {
   /// The request for `Limits.ListLimits`.
   public struct ListLimitsRequest: MartletProto.Message {
     /// If set, only the limits of the prefixes of these keys are listed, without their rejections. That needs the permission to
-    /// write the keys instead of the root role.
+    /// write the keys.
     public var keys: [[UInt8]] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -311,7 +345,7 @@ extension Martletpb.ListLimitsRequest {
     }
 
     /// If set, only the limits of the prefixes of these keys are listed, without their rejections. That needs the permission to
-    /// write the keys instead of the root role.
+    /// write the keys.
     @inlinable public var keys: RepeatedBytesView {
       RepeatedBytesView(base: raw.pointee.keys, count: raw.pointee.n_keys)
     }
@@ -336,7 +370,7 @@ extension Martletpb {
   public struct ListLimitsResponse: MartletProto.Message {
     /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
-    /// All limits, with their usage.
+    /// The limits, with their usage.
     public var limits: [Martletpb.LimitUse] = []
     /// The members whose data could not be collected.
     public var missing: [Martletpb.MissingMember] = []
@@ -385,7 +419,7 @@ extension Martletpb.ListLimitsResponse {
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
-    /// All limits, with their usage.
+    /// The limits, with their usage.
     @inlinable public var limits: RepeatedView<Martletpb.LimitUse.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.limits), count: raw.pointee.n_limits)
     }
@@ -430,6 +464,14 @@ extension Martletpb {
     public var watches: Int64 = 0
     /// The number of requests that the limit has rejected, summed over the members since each started.
     public var rejections: Int64 = 0
+    /// The bytes that the user reads per second on the busiest member.
+    public var readRate: Int64 = 0
+    /// The bytes that the user writes per second on the busiest member.
+    public var writeRate: Int64 = 0
+    /// The number of the user's leases.
+    public var leases: Int64 = 0
+    /// The approximate disk space of the prefix's history, in bytes; 0 unless the limit has `bytes`.
+    public var historyBytes: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -438,7 +480,11 @@ extension Martletpb {
       keys: Int64 = 0,
       rate: Int64 = 0,
       watches: Int64 = 0,
-      rejections: Int64 = 0
+      rejections: Int64 = 0,
+      readRate: Int64 = 0,
+      writeRate: Int64 = 0,
+      leases: Int64 = 0,
+      historyBytes: Int64 = 0
     ) {
       self.limit = limit
       self.bytes = bytes
@@ -446,6 +492,10 @@ extension Martletpb {
       self.rate = rate
       self.watches = watches
       self.rejections = rejections
+      self.readRate = readRate
+      self.writeRate = writeRate
+      self.leases = leases
+      self.historyBytes = historyBytes
     }
 
     public init() {}
@@ -495,6 +545,18 @@ extension Martletpb.LimitUse {
 
     /// The number of requests that the limit has rejected, summed over the members since each started.
     @inlinable public var rejections: Int64 { raw.pointee.rejections }
+
+    /// The bytes that the user reads per second on the busiest member.
+    @inlinable public var readRate: Int64 { raw.pointee.read_rate }
+
+    /// The bytes that the user writes per second on the busiest member.
+    @inlinable public var writeRate: Int64 { raw.pointee.write_rate }
+
+    /// The number of the user's leases.
+    @inlinable public var leases: Int64 { raw.pointee.leases }
+
+    /// The approximate disk space of the prefix's history, in bytes; 0 unless the limit has `bytes`.
+    @inlinable public var historyBytes: Int64 { raw.pointee.history_bytes }
   }
 }
 
@@ -506,6 +568,10 @@ extension Martletpb.LimitUse: WireMessage {
     rate = view.rate
     watches = view.watches
     rejections = view.rejections
+    readRate = view.readRate
+    writeRate = view.writeRate
+    leases = view.leases
+    historyBytes = view.historyBytes
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__LimitUse> {
@@ -516,6 +582,10 @@ extension Martletpb.LimitUse: WireMessage {
     raw.pointee.rate = rate
     raw.pointee.watches = watches
     raw.pointee.rejections = rejections
+    raw.pointee.read_rate = readRate
+    raw.pointee.write_rate = writeRate
+    raw.pointee.leases = leases
+    raw.pointee.history_bytes = historyBytes
     return raw
   }
 }

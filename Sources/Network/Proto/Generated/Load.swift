@@ -16,6 +16,9 @@ extension Martletpb {
     /// The level of detail; 0 for the default. For `PREFIX`, the number of components, from 1 to 4 and 2 by default. For
     /// `CLIENT`, 1 groups by host, the default, and 2 by connection.
     public var depth: Int64 = 0
+    /// Sorts by the combined load instead of by `order`. A request, a watch event, a KiB and 8 ms of request duration per
+    /// second each count as one, and so do an open watch and a lease.
+    public var combined: Bool = false
 
     /// The property by which requests are grouped.
     public struct Dimension: ProtoEnum {
@@ -84,12 +87,14 @@ extension Martletpb {
       by: Martletpb.TopRequest.Dimension = .client,
       order: Martletpb.TopRequest.Order = .requests,
       limit: Int64 = 0,
-      depth: Int64 = 0
+      depth: Int64 = 0,
+      combined: Bool = false
     ) {
       self.by = by
       self.order = order
       self.limit = limit
       self.depth = depth
+      self.combined = combined
     }
 
     public init() {}
@@ -131,6 +136,10 @@ extension Martletpb.TopRequest {
     /// The level of detail; 0 for the default. For `PREFIX`, the number of components, from 1 to 4 and 2 by default. For
     /// `CLIENT`, 1 groups by host, the default, and 2 by connection.
     @inlinable public var depth: Int64 { raw.pointee.depth }
+
+    /// Sorts by the combined load instead of by `order`. A request, a watch event, a KiB and 8 ms of request duration per
+    /// second each count as one, and so do an open watch and a lease.
+    @inlinable public var combined: Bool { raw.pointee.combined != 0 }
   }
 }
 
@@ -140,6 +149,7 @@ extension Martletpb.TopRequest: WireMessage {
     order = view.order
     limit = view.limit
     depth = view.depth
+    combined = view.combined
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__TopRequest> {
@@ -148,6 +158,7 @@ extension Martletpb.TopRequest: WireMessage {
     raw.pointee.order = Martletpb__TopRequest__Order(rawValue: UInt32(bitPattern: order.rawValue))
     raw.pointee.limit = limit
     raw.pointee.depth = depth
+    raw.pointee.combined = combined ? 1 : 0
     return raw
   }
 }
@@ -280,6 +291,8 @@ extension Martletpb {
     public var events: Int64 = 0
     /// The maximum amount by which `requests` may be too low, in thousandths per second.
     public var requestsError: Int64 = 0
+    /// The number of a user's leases; not a rate. 0 unless the rows are grouped by `USER`.
+    public var leases: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -292,7 +305,8 @@ extension Martletpb {
       time: Int64 = 0,
       watchers: Int64 = 0,
       events: Int64 = 0,
-      requestsError: Int64 = 0
+      requestsError: Int64 = 0,
+      leases: Int64 = 0
     ) {
       self.name = name
       self.requests = requests
@@ -304,6 +318,7 @@ extension Martletpb {
       self.watchers = watchers
       self.events = events
       self.requestsError = requestsError
+      self.leases = leases
     }
 
     public init() {}
@@ -362,6 +377,9 @@ extension Martletpb.LoadRow {
 
     /// The maximum amount by which `requests` may be too low, in thousandths per second.
     @inlinable public var requestsError: Int64 { raw.pointee.requests_error }
+
+    /// The number of a user's leases; not a rate. 0 unless the rows are grouped by `USER`.
+    @inlinable public var leases: Int64 { raw.pointee.leases }
   }
 }
 
@@ -377,6 +395,7 @@ extension Martletpb.LoadRow: WireMessage {
     watchers = view.watchers
     events = view.events
     requestsError = view.requestsError
+    leases = view.leases
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__LoadRow> {
@@ -391,6 +410,7 @@ extension Martletpb.LoadRow: WireMessage {
     raw.pointee.watchers = watchers
     raw.pointee.events = events
     raw.pointee.requests_error = requestsError
+    raw.pointee.leases = leases
     return raw
   }
 }

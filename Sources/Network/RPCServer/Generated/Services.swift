@@ -562,8 +562,7 @@ package struct LoadDispatcher: ServiceDispatcher {
   }
 }
 
-/// Manages storage limits for key prefixes, and request and watch limits for users. Requires the root role when
-/// authentication is enabled.
+/// Manages the limits of key prefixes, users and roles.
 ///
 /// Answers the calls of `martletpb.Limits`.
 package protocol LimitsService: CallService {

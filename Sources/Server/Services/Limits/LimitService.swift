@@ -24,6 +24,10 @@ final class LimitService: LimitsService {
     if let problem = message.limit.map(\.problem) ?? "the request has no limit" {
       return call.finish(RPCStatus(.invalidLimit, details: problem))
     }
+    // A member of the previous release would apply such an entry differently.
+    if message.limit?.isOfLevel9 == true, loop.shared.status.featureLevel < .teams {
+      return call.finish(RPCStatus(.featureLevelTooLow))
+    }
     message.encoded().withUnsafeBytes { loop.proposals.send(.setLimit, $0, call) }
   }
 

@@ -2,7 +2,7 @@ import MartletBase
 import MartletInternalProto
 package import MartletProto
 
-/// The limits of prefixes and users, as the cluster replicates them.
+/// The limits of prefixes, users and roles, as the cluster replicates them.
 package struct LimitTable: Equatable, Sendable {
   /// The metadata key of the table, which exists while there is a limit.
   package static let metadataKey = "replica.limits"
@@ -13,7 +13,7 @@ package struct LimitTable: Equatable, Sendable {
   /// The value in a change that keeps the current one.
   package static let unchanged: Int64 = -1
 
-  /// Prefixes before users, each in the order of their names.
+  /// Prefixes, then users, then roles, each in the order of their names.
   package private(set) var limits: [Martletpb.Limit] = []
 
   package init() {}
@@ -37,16 +37,29 @@ package struct LimitTable: Equatable, Sendable {
     return place.exists ? limits[place.position] : nil
   }
 
+  /// The limits that apply to a user who has `roles`.
+  package func limits(ofUser name: [UInt8], roles: [[UInt8]]) -> [Martletpb.Limit] {
+    let subjects: [Martletpb.Limit] =
+      [.init(subject: .user, name: name)] + roles.map { .init(subject: .role, name: $0) }
+    return subjects.compactMap { limit(like: $0) }
+  }
+
+  /// The table without the limits and values that `isOfLevel9`.
+  package var atLevel8: LimitTable {
+    var table = LimitTable()
+    table.limits = limits.map(\.atLevel8).filter(\.restricts)
+    return table
+  }
+
   /// Applies a change that has no `problem`, and returns the resulting limit. One without any value is removed.
   /// Returns nil, and changes nothing, if the table is full.
   package mutating func set(_ change: Martletpb.Limit) -> Martletpb.Limit? {
     let (position, exists) = place(of: change)
     var limit =
       exists ? limits[position] : Martletpb.Limit(subject: change.subject, name: change.name)
-    if change.bytes != Self.unchanged { limit.bytes = change.bytes }
-    if change.keys != Self.unchanged { limit.keys = change.keys }
-    if change.rate != Self.unchanged { limit.rate = change.rate }
-    if change.watches != Self.unchanged { limit.watches = change.watches }
+    for resource in LimitResource.allCases where change[resource] != Self.unchanged {
+      limit[resource] = change[resource]
+    }
     switch (exists, limit.restricts) {
     case (true, true): limits[position] = limit
     case (true, false): limits.remove(at: position)
@@ -71,30 +84,46 @@ package struct LimitTable: Equatable, Sendable {
 
 extension Martletpb.Limit {
   /// Whether any of the values is set.
-  package var restricts: Bool { bytes > 0 || keys > 0 || rate > 0 || watches > 0 }
+  package var restricts: Bool { LimitResource.allCases.contains { self[$0] > 0 } }
+
+  /// Whether the subject or a value is one that feature level 8 lacks.
+  package var isOfLevel9: Bool { subject == .role || max(readRate, writeRate, leases) > 0 }
+
+  fileprivate var atLevel8: Self {
+    guard subject != .role else { return Self() }
+    return Self(
+      subject: subject,
+      name: name,
+      bytes: bytes,
+      keys: keys,
+      rate: rate,
+      watches: watches
+    )
+  }
 
   /// Why this is not a valid change; nil if it is. Members check it when they apply the change, so the rules must stay.
   package var problem: String? {
     if name.count > LimitTable.nameBytesMax {
-      return "the prefix or user name is longer than \(LimitTable.nameBytesMax) bytes"
+      return "the prefix or name is longer than \(LimitTable.nameBytesMax) bytes"
     }
-    if min(bytes, keys, rate, watches) < LimitTable.unchanged { return "a value is negative" }
-    switch subject {
-    case .prefix:
-      return rate > 0 || watches > 0 ? "only a user can have a limit of rate or watches" : nil
-    case .user:
-      if name.isEmpty { return "the user name is empty" }
-      if rate > LimitTable.rateMax { return "the rate is higher than \(LimitTable.rateMax)" }
-      return bytes > 0 || keys > 0 ? "only a prefix can have a limit of bytes or keys" : nil
-    default:
-      return "the subject is neither a prefix nor a user"
+    if LimitResource.allCases.contains(where: { self[$0] < LimitTable.unchanged }) {
+      return "a value is negative"
     }
+    guard [.prefix, .user, .role].contains(subject) else {
+      return "the subject is not a prefix, a user or a role"
+    }
+    if subject != .prefix, name.isEmpty { return "the \(subject.noun) name is empty" }
+    if rate > LimitTable.rateMax { return "the rate is higher than \(LimitTable.rateMax)" }
+    let foreign: LimitResource? = LimitResource.allCases.first {
+      self[$0] > 0 && !subject.resources.contains($0)
+    }
+    return foreign.map { "a \(subject.noun) cannot have a limit of \($0.rawValue)" }
   }
 
   /// The name in errors and metrics, such as `prefix:/jobs/` or `user:alice`. Bytes other than printable ASCII, and
   /// backslashes, are written as `\xNN`.
   package var label: String {
-    var text = subject == .user ? "user:" : "prefix:"
+    var text: String = subject.noun + ":"
     for byte in name {
       if (0x20..<0x7f).contains(byte), byte != UInt8(ascii: "\\") {
         text.unicodeScalars.append(Unicode.Scalar(byte))

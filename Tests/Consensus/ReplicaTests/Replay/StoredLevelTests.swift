@@ -31,7 +31,7 @@ struct StoredLevelTests {
     }
     let member = try DirectMember(log: log)
     member.lead()
-    #expect(member.machine.tables.featureLevel == .minimum)
+    #expect(member.machine.tables.featureLevel == .supported)
     return member.machine.tables
   }
 

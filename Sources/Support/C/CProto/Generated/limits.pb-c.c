@@ -43,17 +43,19 @@ void   martletpb__limit_use__init
   static const Martletpb__LimitUse init_value = MARTLETPB__LIMIT_USE__INIT;
   *message = init_value;
 }
-static const ProtobufCEnumValue martletpb__limit__subject__enum_values_by_number[2] =
+static const ProtobufCEnumValue martletpb__limit__subject__enum_values_by_number[3] =
 {
   { "PREFIX", "MARTLETPB__LIMIT__SUBJECT__PREFIX", 0 },
   { "USER", "MARTLETPB__LIMIT__SUBJECT__USER", 1 },
+  { "ROLE", "MARTLETPB__LIMIT__SUBJECT__ROLE", 2 },
 };
 static const ProtobufCIntRange martletpb__limit__subject__value_ranges[] = {
-{0, 0},{0, 2}
+{0, 0},{0, 3}
 };
-static const ProtobufCEnumValueIndex martletpb__limit__subject__enum_values_by_name[2] =
+static const ProtobufCEnumValueIndex martletpb__limit__subject__enum_values_by_name[3] =
 {
   { "PREFIX", 0 },
+  { "ROLE", 2 },
   { "USER", 1 },
 };
 const ProtobufCEnumDescriptor martletpb__limit__subject__descriptor =
@@ -63,15 +65,15 @@ const ProtobufCEnumDescriptor martletpb__limit__subject__descriptor =
   "Subject",
   "Martletpb__Limit__Subject",
   "martletpb",
-  2,
+  3,
   martletpb__limit__subject__enum_values_by_number,
-  2,
+  3,
   martletpb__limit__subject__enum_values_by_name,
   1,
   martletpb__limit__subject__value_ranges,
   NULL,NULL,NULL,NULL   /* reserved[1234] */
 };
-static const ProtobufCFieldDescriptor martletpb__limit__field_descriptors[6] =
+static const ProtobufCFieldDescriptor martletpb__limit__field_descriptors[9] =
 {
   {
     "subject",
@@ -145,19 +147,58 @@ static const ProtobufCFieldDescriptor martletpb__limit__field_descriptors[6] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "read_rate",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__Limit, read_rate),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "write_rate",
+    8,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__Limit, write_rate),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "leases",
+    9,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__Limit, leases),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__limit__field_indices_by_name[] = {
   2,   /* field[2] = bytes */
   3,   /* field[3] = keys */
+  8,   /* field[8] = leases */
   1,   /* field[1] = name */
   4,   /* field[4] = rate */
+  6,   /* field[6] = read_rate */
   0,   /* field[0] = subject */
   5,   /* field[5] = watches */
+  7,   /* field[7] = write_rate */
 };
 static const ProtobufCIntRange martletpb__limit__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 6 }
+  { 0, 9 }
 };
 const ProtobufCMessageDescriptor martletpb__limit__descriptor =
 {
@@ -167,7 +208,7 @@ const ProtobufCMessageDescriptor martletpb__limit__descriptor =
   "Martletpb__Limit",
   "martletpb",
   sizeof(Martletpb__Limit),
-  6,
+  9,
   martletpb__limit__field_descriptors,
   martletpb__limit__field_indices_by_name,
   1,  martletpb__limit__number_ranges,
@@ -378,7 +419,7 @@ const ProtobufCMessageDescriptor martletpb__list_limits_response__descriptor =
   (ProtobufCMessageInit) martletpb__list_limits_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__limit_use__field_descriptors[6] =
+static const ProtobufCFieldDescriptor martletpb__limit_use__field_descriptors[10] =
 {
   {
     "limit",
@@ -452,19 +493,71 @@ static const ProtobufCFieldDescriptor martletpb__limit_use__field_descriptors[6]
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "read_rate",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__LimitUse, read_rate),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "write_rate",
+    8,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__LimitUse, write_rate),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "leases",
+    9,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__LimitUse, leases),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "history_bytes",
+    10,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__LimitUse, history_bytes),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__limit_use__field_indices_by_name[] = {
   1,   /* field[1] = bytes */
+  9,   /* field[9] = history_bytes */
   2,   /* field[2] = keys */
+  8,   /* field[8] = leases */
   0,   /* field[0] = limit */
   3,   /* field[3] = rate */
+  6,   /* field[6] = read_rate */
   5,   /* field[5] = rejections */
   4,   /* field[4] = watches */
+  7,   /* field[7] = write_rate */
 };
 static const ProtobufCIntRange martletpb__limit_use__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 6 }
+  { 0, 10 }
 };
 const ProtobufCMessageDescriptor martletpb__limit_use__descriptor =
 {
@@ -474,7 +567,7 @@ const ProtobufCMessageDescriptor martletpb__limit_use__descriptor =
   "Martletpb__LimitUse",
   "martletpb",
   sizeof(Martletpb__LimitUse),
-  6,
+  10,
   martletpb__limit_use__field_descriptors,
   martletpb__limit_use__field_indices_by_name,
   1,  martletpb__limit_use__number_ranges,

@@ -123,7 +123,7 @@ const ProtobufCEnumDescriptor martletpb__top_request__order__descriptor =
   martletpb__top_request__order__value_ranges,
   NULL,NULL,NULL,NULL   /* reserved[1234] */
 };
-static const ProtobufCFieldDescriptor martletpb__top_request__field_descriptors[4] =
+static const ProtobufCFieldDescriptor martletpb__top_request__field_descriptors[5] =
 {
   {
     "by",
@@ -173,9 +173,22 @@ static const ProtobufCFieldDescriptor martletpb__top_request__field_descriptors[
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "combined",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__TopRequest, combined),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__top_request__field_indices_by_name[] = {
   0,   /* field[0] = by */
+  4,   /* field[4] = combined */
   3,   /* field[3] = depth */
   2,   /* field[2] = limit */
   1,   /* field[1] = order */
@@ -183,7 +196,7 @@ static const unsigned martletpb__top_request__field_indices_by_name[] = {
 static const ProtobufCIntRange martletpb__top_request__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 4 }
+  { 0, 5 }
 };
 const ProtobufCMessageDescriptor martletpb__top_request__descriptor =
 {
@@ -193,7 +206,7 @@ const ProtobufCMessageDescriptor martletpb__top_request__descriptor =
   "Martletpb__TopRequest",
   "martletpb",
   sizeof(Martletpb__TopRequest),
-  4,
+  5,
   martletpb__top_request__field_descriptors,
   martletpb__top_request__field_indices_by_name,
   1,  martletpb__top_request__number_ranges,
@@ -290,7 +303,7 @@ const ProtobufCMessageDescriptor martletpb__top_response__descriptor =
   (ProtobufCMessageInit) martletpb__top_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__load_row__field_descriptors[10] =
+static const ProtobufCFieldDescriptor martletpb__load_row__field_descriptors[11] =
 {
   {
     "name",
@@ -412,12 +425,25 @@ static const ProtobufCFieldDescriptor martletpb__load_row__field_descriptors[10]
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "leases",
+    11,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__LoadRow, leases),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__load_row__field_indices_by_name[] = {
   4,   /* field[4] = bytes_in */
   5,   /* field[5] = bytes_out */
   3,   /* field[3] = errors */
   8,   /* field[8] = events */
+  10,   /* field[10] = leases */
   0,   /* field[0] = name */
   1,   /* field[1] = requests */
   9,   /* field[9] = requests_error */
@@ -428,7 +454,7 @@ static const unsigned martletpb__load_row__field_indices_by_name[] = {
 static const ProtobufCIntRange martletpb__load_row__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 10 }
+  { 0, 11 }
 };
 const ProtobufCMessageDescriptor martletpb__load_row__descriptor =
 {
@@ -438,7 +464,7 @@ const ProtobufCMessageDescriptor martletpb__load_row__descriptor =
   "Martletpb__LoadRow",
   "martletpb",
   sizeof(Martletpb__LoadRow),
-  10,
+  11,
   martletpb__load_row__field_descriptors,
   martletpb__load_row__field_indices_by_name,
   1,  martletpb__load_row__number_ranges,

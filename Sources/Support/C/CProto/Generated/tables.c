@@ -872,8 +872,11 @@ static const martlet_field fields_137[] = {  // martletpb.Limit
   {4, MARTLET_INT64, 0, 0, NULL, "keys", 0},
   {5, MARTLET_INT64, 0, 0, NULL, "rate", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "watches", 0},
+  {7, MARTLET_INT64, 0, 0, NULL, "readRate", 0},
+  {8, MARTLET_INT64, 0, 0, NULL, "writeRate", 0},
+  {9, MARTLET_INT64, 0, 0, NULL, "leases", 0},
 };
-static const uint8_t lookup_137[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_137[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
 
 static const martlet_field fields_138[] = {  // martletpb.LimitUse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[137], "limit", 0},
@@ -882,8 +885,12 @@ static const martlet_field fields_138[] = {  // martletpb.LimitUse
   {4, MARTLET_INT64, 0, 0, NULL, "rate", 0},
   {5, MARTLET_INT64, 0, 0, NULL, "watches", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "rejections", 0},
+  {7, MARTLET_INT64, 0, 0, NULL, "readRate", 0},
+  {8, MARTLET_INT64, 0, 0, NULL, "writeRate", 0},
+  {9, MARTLET_INT64, 0, 0, NULL, "leases", 0},
+  {10, MARTLET_INT64, 0, 0, NULL, "historyBytes", 0},
 };
-static const uint8_t lookup_138[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_138[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10};
 
 static const martlet_field fields_139[] = {  // martletpb.LinkReport
   {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
@@ -943,8 +950,9 @@ static const martlet_field fields_149[] = {  // martletpb.LoadRow
   {8, MARTLET_INT64, 0, 0, NULL, "watchers", 0},
   {9, MARTLET_INT64, 0, 0, NULL, "events", 0},
   {10, MARTLET_INT64, 0, 0, NULL, "requestsError", 0},
+  {11, MARTLET_INT64, 0, 0, NULL, "leases", 0},
 };
-static const uint8_t lookup_149[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10};
+static const uint8_t lookup_149[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11};
 
 static const martlet_field fields_150[] = {  // martletpb.LoggedWarning
   {1, MARTLET_STRING, 0, 0, NULL, "message", 0},
@@ -1376,8 +1384,9 @@ static const martlet_field fields_202[] = {  // martletpb.TopRequest
   {2, MARTLET_ENUM, 0, 0, NULL, "order", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "limit", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "depth", 0},
+  {5, MARTLET_BOOL, 0, 0, NULL, "combined", 0},
 };
-static const uint8_t lookup_202[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_202[] = {0, 1, 2, 3, 4, 5};
 
 static const martlet_field fields_203[] = {  // martletpb.TopResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
@@ -1629,8 +1638,8 @@ const martlet_message martlet_messages[220] = {
   {&martletpb__join_request__descriptor, fields_134, lookup_134, 8, 7},
   {&martletpb__join_response__descriptor, fields_135, lookup_135, 9, 8},
   {&martletpb__key_change__descriptor, fields_136, lookup_136, 3, 2},
-  {&martletpb__limit__descriptor, fields_137, lookup_137, 7, 6},
-  {&martletpb__limit_use__descriptor, fields_138, lookup_138, 7, 6},
+  {&martletpb__limit__descriptor, fields_137, lookup_137, 10, 9},
+  {&martletpb__limit_use__descriptor, fields_138, lookup_138, 11, 10},
   {&martletpb__link_report__descriptor, fields_139, lookup_139, 4, 3},
   {&martletpb__list_certificates_request__descriptor, NULL, NULL, 0, 0},
   {&martletpb__list_certificates_response__descriptor, fields_141, lookup_141, 3, 2},
@@ -1641,7 +1650,7 @@ const martlet_message martlet_messages[220] = {
   {&martletpb__list_tokens_request__descriptor, NULL, NULL, 0, 0},
   {&martletpb__list_tokens_response__descriptor, fields_147, lookup_147, 3, 2},
   {&martletpb__listed_member__descriptor, fields_148, lookup_148, 4, 3},
-  {&martletpb__load_row__descriptor, fields_149, lookup_149, 11, 10},
+  {&martletpb__load_row__descriptor, fields_149, lookup_149, 12, 11},
   {&martletpb__logged_warning__descriptor, fields_150, lookup_150, 6, 5},
   {&martletpb__member_copy__descriptor, fields_151, lookup_151, 4, 3},
   {&martletpb__member_credentials__descriptor, fields_152, lookup_152, 7, 6},
@@ -1694,7 +1703,7 @@ const martlet_message martlet_messages[220] = {
   {&martletpb__stream_position__descriptor, fields_199, lookup_199, 7, 6},
   {&martletpb__timings__descriptor, fields_200, lookup_200, 6, 5},
   {&martletpb__token_record__descriptor, fields_201, lookup_201, 10, 9},
-  {&martletpb__top_request__descriptor, fields_202, lookup_202, 5, 4},
+  {&martletpb__top_request__descriptor, fields_202, lookup_202, 6, 5},
   {&martletpb__top_response__descriptor, fields_203, lookup_203, 6, 5},
   {&martletpb__verification_report__descriptor, fields_204, lookup_204, 6, 5},
   {&mvccpb__event__descriptor, fields_205, lookup_205, 4, 3},

@@ -29,7 +29,8 @@ typedef struct Martletpb__LimitUse Martletpb__LimitUse;
 
 typedef enum _Martletpb__Limit__Subject {
   MARTLETPB__LIMIT__SUBJECT__PREFIX = 0,
-  MARTLETPB__LIMIT__SUBJECT__USER = 1
+  MARTLETPB__LIMIT__SUBJECT__USER = 1,
+  MARTLETPB__LIMIT__SUBJECT__ROLE = 2
     PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(MARTLETPB__LIMIT__SUBJECT)
 } Martletpb__Limit__Subject;
 
@@ -44,10 +45,13 @@ struct  Martletpb__Limit
   int64_t keys;
   int64_t rate;
   int64_t watches;
+  int64_t read_rate;
+  int64_t write_rate;
+  int64_t leases;
 };
 #define MARTLETPB__LIMIT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__limit__descriptor) \
-    , MARTLETPB__LIMIT__SUBJECT__PREFIX, {0,NULL}, 0, 0, 0, 0 }
+    , MARTLETPB__LIMIT__SUBJECT__PREFIX, {0,NULL}, 0, 0, 0, 0, 0, 0, 0 }
 
 
 struct  Martletpb__SetLimitRequest
@@ -106,10 +110,14 @@ struct  Martletpb__LimitUse
   int64_t rate;
   int64_t watches;
   int64_t rejections;
+  int64_t read_rate;
+  int64_t write_rate;
+  int64_t leases;
+  int64_t history_bytes;
 };
 #define MARTLETPB__LIMIT_USE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__limit_use__descriptor) \
-    , NULL, 0, 0, 0, 0, 0 }
+    , NULL, 0, 0, 0, 0, 0, 0, 0, 0, 0 }
 
 
 /* Martletpb__Limit methods */

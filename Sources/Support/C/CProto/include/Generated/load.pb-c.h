@@ -54,10 +54,11 @@ struct  Martletpb__TopRequest
   Martletpb__TopRequest__Order order;
   int64_t limit;
   int64_t depth;
+  protobuf_c_boolean combined;
 };
 #define MARTLETPB__TOP_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__top_request__descriptor) \
-    , MARTLETPB__TOP_REQUEST__DIMENSION__CLIENT, MARTLETPB__TOP_REQUEST__ORDER__REQUESTS, 0, 0 }
+    , MARTLETPB__TOP_REQUEST__DIMENSION__CLIENT, MARTLETPB__TOP_REQUEST__ORDER__REQUESTS, 0, 0, 0 }
 
 
 struct  Martletpb__TopResponse
@@ -89,10 +90,11 @@ struct  Martletpb__LoadRow
   int64_t watchers;
   int64_t events;
   int64_t requests_error;
+  int64_t leases;
 };
 #define MARTLETPB__LOAD_ROW__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__load_row__descriptor) \
-    , {0,NULL}, 0, 0, 0, 0, 0, 0, 0, 0, 0 }
+    , {0,NULL}, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0 }
 
 
 struct  Martletpb__MissingMember
