@@ -20,7 +20,8 @@ struct RoleChange: Decodable {
     var write: [String]?
 
     static let everything = Patterns(read: ["/*"], write: ["/*"])
-    var isEmpty: Bool { (read ?? []).isEmpty && (write ?? []).isEmpty }
+    var count: Int { (read ?? []).count + (write ?? []).count }
+    var isEmpty: Bool { count == 0 }
     /// For the audit log.
     var texts: [String] { (read ?? []).map { "read:\($0)" } + (write ?? []).map { "write:\($0)" } }
   }
@@ -100,6 +101,10 @@ extension AuthEndpoint {
       (wanted.permissions?.kv.texts ?? []) + (wanted.grant?.kv.texts ?? [])
     )
     request.noteSubject("revoke", wanted.revoke?.kv.texts)
+    let changeCount: Int = [wanted.permissions, wanted.grant, wanted.revoke].reduce(0) {
+      $0 + ($1?.kv.count ?? 0)
+    }
+    try checkSize(ofChanges: changeCount, to: name)
     if wanted.grant?.kv.isEmpty != false, wanted.revoke?.kv.isEmpty != false {
       try checkIsNotRoot(name)
       guard role(named: name) == nil else {
@@ -171,7 +176,7 @@ extension AuthEndpoint {
     }
   }
 
-  /// Gives a role the permissions that it lacks, and takes those that it has too many.
+  /// Grants and revokes the permissions in which `new` differs from `old`.
   private func set(
     _ name: String,
     from old: RoleRights,

@@ -13,8 +13,27 @@ struct UserChange: Decodable {
 }
 
 extension AuthEndpoint {
-  /// A user with what the roles may do, of which `known` has all.
-  func user(_ user: V2User, _ known: [String: V2Role]) -> JSONValue {
+  private static let pieceBytes: Int = 64 << 10
+
+  /// Streams the list, because it repeats the permissions of a role for each of its users.
+  func userList() -> HTTPResponse {
+    let users: [V2User] = host.users
+    guard !users.isEmpty else { return .json(["users": .null]) }
+    let roles: [String: V2Role] = rolesByName
+    let body: HTTPResponse.Body = .stream { writer in
+      var piece: [UInt8] = Array(#"{"users":["#.utf8)
+      for (index, listed) in users.enumerated() {
+        if piece.count >= Self.pieceBytes { try await writer.write(exchange(&piece, with: [])) }
+        if index > 0 { piece.append(UInt8(ascii: ",")) }
+        piece += user(listed, roles).text().utf8
+      }
+      try await writer.write(piece + "]}\n".utf8)
+    }
+    return HTTPResponse(status: 200, headers: [("content-type", "application/json")], body: body)
+  }
+
+  /// A user with the permissions of its roles. `known` has all roles by name.
+  private func user(_ user: V2User, _ known: [String: V2Role]) -> JSONValue {
     let roles = user.roles.compactMap { known[$0] }.map { role($0) }
     return ["user": .string(user.name), "roles": roles.isEmpty ? nil : .array(roles)]
   }
@@ -62,6 +81,8 @@ extension AuthEndpoint {
       request.exchange?.request.addAttribute("sets_password", .flag(true))
     }
     let roles = wanted.roles ?? []
+    let changeCount: Int = roles.count + (wanted.grant ?? []).count + (wanted.revoke ?? []).count
+    try checkSize(ofChanges: changeCount, to: name)
     guard (wanted.grant ?? []).isEmpty, (wanted.revoke ?? []).isEmpty else {
       guard roles.isEmpty else {
         throw APIError(400, "User JSON contains both roles and grant/revoke")
@@ -89,14 +110,16 @@ extension AuthEndpoint {
       throw APIError(400, "auth: Cannot create user \(name) with an empty password")
     }
     let roles = wanted.roles ?? []
-    for role in roles where role != "root" && self.role(named: role) == nil {
+    let known: [String: V2Role] = rolesByName
+    for role in roles where known[role] == nil {
       throw APIError(404, "auth: Role \(role) does not exist.")
     }
     try await change { client throws(RPCError) in
       _ = try await client.userAdd(.init(name: name, password: password))
     }
-    let all = name == "root" && !roles.contains("root") ? roles + ["root"] : roles
-    for role in all { try await grant(role, to: name) }
+    for role in Set(name == "root" ? roles + ["root"] : roles).sorted() {
+      try await grant(role, to: name)
+    }
   }
 
   private func grant(_ role: String, to user: String) async throws(APIError) {
@@ -113,11 +136,12 @@ extension AuthEndpoint {
   private func update(_ old: V2User, _ wanted: UserChange) async throws(APIError) -> HTTPResponse {
     let name = old.name
     var roles = Set(old.roles)
+    let known: [String: V2Role] = rolesByName
     for role in wanted.grant ?? [] {
       guard roles.insert(role).inserted else {
         throw APIError(409, "auth: Granting duplicate role \(role) for user \(name)")
       }
-      guard self.role(named: role) != nil else {
+      guard known[role] != nil else {
         throw APIError(404, "auth: Role \(role) does not exist.")
       }
     }

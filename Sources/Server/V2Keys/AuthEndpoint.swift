@@ -7,6 +7,10 @@ import MartletRPCServer
 struct AuthEndpoint: Sendable {
   static let prefix = "/v2/auth"
 
+  /// What a change costs in addition to the name of its user or role. With short names, a request may make about 4,000.
+  private static let changeBytes: Int = 1 << 10
+  private static let changesBytesMax: Int = 4 << 20
+
   let host: any V2Host
   let calls: StoreCalls
   let authorizer: V2Authorizer
@@ -21,12 +25,10 @@ struct AuthEndpoint: Sendable {
       }
       switch (parts.first, parts.count) {
       case ("enable", 1): return try await enable(request)
-      case ("users", 1):
-        return try await list(request, "users") {
-          let roles = rolesByName
-          return host.users.map { user($0, roles) }
-        }
-      case ("roles", 1): return try await list(request, "roles") { allRoles.map(self.role) }
+      case ("users", 1), ("roles", 1):
+        guard request.method == "GET" else { return .notAllowed("GET") }
+        try await authorizer.requireRoot(request)
+        return parts[0] == "users" ? userList() : .json(["roles": .array(allRoles.map(self.role))])
       case ("users", 2): return try await user(parts[1], request)
       case ("roles", 2): return try await role(parts[1], request)
       case ("users", _), ("roles", _): throw APIError(400, "Invalid path")
@@ -67,15 +69,11 @@ struct AuthEndpoint: Sendable {
     return .empty(status: 200)
   }
 
-  private func list(
-    _ request: HTTPRequest,
-    _ name: String,
-    _ values: () -> [JSONValue]
-  ) async throws(APIError) -> HTTPResponse {
-    guard request.method == "GET" else { return .notAllowed("GET") }
-    try await authorizer.requireRoot(request)
-    let values = values()
-    return .json(.object([(name, values.isEmpty ? .null : .array(values))]))
+  /// Throws unless the log entries for that many changes of a user or role are small together. Each one repeats the name.
+  func checkSize(ofChanges count: Int, to name: String) throws(APIError) {
+    guard count * (name.utf8.count + Self.changeBytes) <= Self.changesBytesMax else {
+      throw APIError(400, "auth: Too many changes in one request.")
+    }
   }
 
   /// Changes users or roles. An unexpected error is returned with its original message.

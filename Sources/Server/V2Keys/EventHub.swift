@@ -16,7 +16,7 @@ final class EventHub: Sendable {
   fileprivate struct State {
     var history: EventHistory
     /// By the paths that they watch.
-    var watchers: [NodePath: [ObjectIdentifier: Entry]] = [:]
+    var watchers: [PathPrefix: [ObjectIdentifier: Entry]] = [:]
     var watcherCount = 0
     /// How many nodes have expired while the store was watched.
     var expirationCount = 0
@@ -65,7 +65,7 @@ final class EventHub: Sendable {
       where event.concerns(watcher.path, isRecursive: watcher.isRecursive) {
         if !watcher.take(event.json) { return true }
       }
-      state.watchers[watcher.path, default: [:]][ObjectIdentifier(watcher)] =
+      state.watchers[PathPrefix(watcher.path), default: [:]][ObjectIdentifier(watcher)] =
         Entry(watcher: watcher, firstIndex: index)
       state.watcherCount += 1
       return true
@@ -183,15 +183,17 @@ extension EventHub.State {
     if event.event.action == .expire { expirationCount += 1 }
     let node = event.event.node.path
     let removed: [NodePath] =
-      event.removed ?? watchers.keys.filter { $0 != node && node.contains($0) }
-    for path in [node] + removed { tell(event, at: path) { _ in true } }
-    for ancestor in [.root] + node.ancestors where !ancestor.hides(node) {
-      tell(event, at: ancestor, if: \.isRecursive)
-    }
+      event.removed
+      ?? Array(watchers.keys.lazy.map { NodePath($0) }.filter { $0 != node && node.contains($0) })
+    for path in [node] + removed { tell(event, at: PathPrefix(path)) { _ in true } }
+    for ancestor in node.notifiedAncestors { tell(event, at: ancestor, if: \.isRecursive) }
   }
 
-  private mutating func tell(_ event: NodeEvent, at path: NodePath, if wants: (KeysWatcher) -> Bool)
-  {
+  private mutating func tell(
+    _ event: NodeEvent,
+    at path: PathPrefix,
+    if wants: (KeysWatcher) -> Bool
+  ) {
     guard let there = watchers[path] else { return }
     for entry in there.values
     where wants(entry.watcher) && event.event.index >= entry.firstIndex {
@@ -201,10 +203,9 @@ extension EventHub.State {
   }
 
   fileprivate mutating func remove(_ watcher: KeysWatcher) {
-    guard watchers[watcher.path]?.removeValue(forKey: ObjectIdentifier(watcher)) != nil else {
-      return
-    }
-    if watchers[watcher.path]?.isEmpty == true { watchers[watcher.path] = nil }
+    let path = PathPrefix(watcher.path)
+    guard watchers[path]?.removeValue(forKey: ObjectIdentifier(watcher)) != nil else { return }
+    if watchers[path]?.isEmpty == true { watchers[path] = nil }
     watcherCount -= 1
   }
 }

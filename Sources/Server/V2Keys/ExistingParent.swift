@@ -1,6 +1,6 @@
 import MartletProto
 
-/// The deepest directory on the way to a node that exists: what is made below it goes when it does.
+/// The deepest existing ancestor of a node. Nodes that are created below it expire with it.
 struct ExistingParent: Sendable {
   /// 0 for none.
   var lease: Int64 = 0
@@ -20,7 +20,7 @@ extension StoreCalls {
         .isUnchanged(layout.directory(directory.path), since: directory.revision)
       )
     }
-    if let first = place.missing.first {
+    if let first = place.missing.first.map({ NodePath($0) }) {
       existingParent.compares += [
         .isMissing(layout.directory(first)), .isMissing(layout.file(first)),
       ]

@@ -76,14 +76,14 @@ extension KeyLayout {
     return events
   }
 
-  /// One event for each node that went without its directory. `action` is nil when the revision has no deletion note.
+  /// One event for each deleted node whose parent remains. `action` is nil when the revision has no deletion note.
   private func events(
     at revision: Int64,
     _ action: KeysEvent.Action?,
     of deletions: [StoredNode]
   ) -> [NodeEvent] {
-    let directories = Set(deletions.lazy.filter(\.isDirectory).map(\.path))
-    var below: [NodePath: [NodePath]] = [:]
+    let directories = Set(deletions.lazy.filter(\.isDirectory).map { PathPrefix($0.path) })
+    var below: [PathPrefix: [NodePath]] = [:]
     var tops: [StoredNode] = []
     for node in deletions {
       if let top = node.path.ancestors.first(where: directories.contains) {
@@ -95,7 +95,7 @@ extension KeyLayout {
     return tops.map { top in
       let action = action ?? (top.lease == 0 ? .delete : .expire)
       let event = KeysEvent(deletion: action, of: top, at: revision)
-      return NodeEvent(event, removed: below[top.path] ?? [])
+      return NodeEvent(event, removed: below[PathPrefix(top.path)] ?? [])
     }
   }
 }

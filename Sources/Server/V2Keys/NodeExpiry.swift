@@ -1,5 +1,6 @@
 import MartletBase
 import MartletProto
+import MartletRPC
 import Synchronization
 
 /// Leases that must be revoked at given wall-clock times. Thread-safe.
@@ -125,17 +126,36 @@ struct NodeExpiry {
       limit: Int64(Self.batchSize),
       serializable: true
     )
-    while !Task.isCancelled, let page = try? await calls.range(request) {
-      for pair in page.kvs where pair.lease != 0 {
+    while !Task.isCancelled {
+      do throws(RPCError) {
+        guard let last = try await read(request, into: schedule) else { return schedule }
+        request.key = last + [0]
+      } catch {
+        return nil
+      }
+    }
+    return nil
+  }
+
+  /// Reads a page in pieces, because its values may not fit into memory together. Returns its last key; nil if it is empty.
+  private func read(
+    _ page: Etcdserverpb.RangeRequest,
+    into schedule: ExpirationSchedule
+  ) async throws(RPCError) -> [UInt8]? {
+    var last: [UInt8]?
+    let responses = try await KVClient(calls.client).rangeStream(page)
+    var iterator = responses.makeAsyncIterator()
+    while let response = try await iterator.next(isolation: nil) {
+      for pair in response.rangeResponse?.kvs ?? [] {
+        last = pair.key
+        guard pair.lease != 0 else { continue }
         let record = NodeRecord(decoding: pair.value)
         if record.ownsLease, record.expiration != 0 {
           schedule.add(pair.lease, at: record.expiration)
         }
       }
-      guard page.more, let last = page.kvs.last else { return schedule }
-      request.key = last.key + [0]
     }
-    return nil
+    return last
   }
 
   private func revokeDue(of schedule: ExpirationSchedule) async {

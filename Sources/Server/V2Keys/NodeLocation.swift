@@ -4,17 +4,17 @@ import MartletProto
 /// depends on them must compare them again.
 struct NodeLocation: Sendable {
   private(set) var path: NodePath
-  /// The path that was looked at.
+  /// The path that was read. It differs from `path` after `become`.
   let wanted: NodePath
   /// The store's index.
   var revision: Int64
   var file: StoredNode?
   var directory: StoredNode?
-  /// The deepest directory on the way that exists; nil for the root.
+  /// The deepest existing ancestor; nil for the root.
   var lastDirectory: StoredNode?
-  /// Directories on the way that do not exist, from the uppermost on.
-  var missing: [NodePath] = []
-  /// A file on the way.
+  /// The ancestors below `lastDirectory`, which do not exist, in descending order.
+  var missing: ArraySlice<PathPrefix> = []
+  /// A file in the place of an ancestor.
   var obstacle: StoredNode?
 
   var node: StoredNode? { file ?? directory }
@@ -32,23 +32,27 @@ struct NodeLocation: Sendable {
     directory = nil
   }
 
-  /// The node, or the error for why there is none.
+  /// Returns the node, or throws etcd's error for a missing one.
   func existing() throws(KeysError) -> StoredNode {
     try checkParents()
     guard let node else {
-      throw KeysError(.keyNotFound, (missing.first ?? path).text, index: revision)
+      throw KeysError(
+        .keyNotFound,
+        (missing.first.map { NodePath($0) } ?? path).text,
+        index: revision
+      )
     }
     return node
   }
 
-  /// Throws when there can be no such node.
+  /// Throws if an ancestor is a file.
   func checkParents() throws(KeysError) {
     if let obstacle { throw KeysError(.notDirectory, obstacle.path.text, index: revision) }
   }
 }
 
 extension StoreCalls {
-  /// The store's index. `isSerializable` takes what this member knows.
+  /// The store's index.
   func currentIndex(isSerializable: Bool = false) async throws(KeysError) -> Int64 {
     let request = Etcdserverpb.RangeRequest(
       key: layout.deletionNote,
@@ -58,7 +62,7 @@ extension StoreCalls {
     return try await range(request).header?.revision ?? 0
   }
 
-  /// Reads the state of a path other than the root. `isSerializable` takes what this member knows.
+  /// Reads the state of a path other than the root.
   func locate(
     _ path: NodePath,
     isSerializable: Bool = false
@@ -79,38 +83,56 @@ extension StoreCalls {
       StoredNode($0, path: parent, isDirectory: true)
     }
     if place.lastDirectory == nil, !parent.isRoot {
-      try await walk(&place, isSerializable: isSerializable)
+      try await findAncestors(&place, isSerializable: isSerializable)
     }
     return place
   }
 
-  /// Finds the deepest directory on the way to a node whose own is missing, from below.
-  private func walk(_ place: inout NodeLocation, isSerializable: Bool) async throws(KeysError) {
-    var rest = place.path.ancestors[...]
-    // Two keys of each ancestor are read.
-    let stepLength = max(1, min(operationsMax, Self.readsMax) / 2)
-    while !rest.isEmpty {
-      let step = rest.suffix(stepLength)
-      let reads = step.flatMap { ancestor -> [Etcdserverpb.RequestOp] in
-        [layout.directory(ancestor), layout.file(ancestor)]
-          .map { .read($0, isSerializable: isSerializable) }
+  /// Finds the deepest existing ancestor of a node whose parent is missing. One transaction reads all ancestors of an ordinary
+  /// path. A long path is bisected first, which is possible because the ancestors of an existing node exist.
+  private func findAncestors(
+    _ place: inout NodeLocation,
+    isSerializable: Bool
+  ) async throws(KeysError) {
+    let ancestors: ArraySlice<PathPrefix> = place.path.ancestors
+    // Invariant: the ancestors before this range exist, and those after it do not.
+    var unknown: Range<Int> = ancestors.indices
+    while !unknown.isEmpty {
+      let middle: Int = unknown.lowerBound + unknown.count / 2
+      let isShort: Bool = batch(of: ancestors[unknown]).count == unknown.count
+      let probed: [NodePath] = ancestors[isShort ? unknown : middle..<middle + 1].map {
+        NodePath($0)
       }
-      let answer = try await transact(Etcdserverpb.TxnRequest(success: reads))
-      place.revision = answer.revision
-      for (number, ancestor) in step.enumerated().reversed() {
-        if let pair = answer.pairs(2 * number).first {
+      let first: Int = isShort ? unknown.lowerBound : middle
+      let reads: [Etcdserverpb.RequestOp] =
+        probed.flatMap { [layout.directory($0), layout.file($0)] }
+        .map { .read($0, isSerializable: isSerializable) }
+      let response = try await transact(Etcdserverpb.TxnRequest(success: reads))
+      place.revision = response.revision
+      for (offset, ancestor) in probed.enumerated().reversed() {
+        if let pair = response.pairs(2 * offset).first {
           place.lastDirectory = StoredNode(pair, path: ancestor, isDirectory: true)
-          return
+          unknown = first + offset + 1..<unknown.upperBound
+          break
         }
-        if let pair = answer.pairs(2 * number + 1).first {
+        if let pair = response.pairs(2 * offset + 1).first {
           place.obstacle = StoredNode(pair, path: ancestor, isDirectory: false)
           return
         }
-        place.missing.insert(ancestor, at: 0)
+        unknown = unknown.lowerBound..<first + offset
       }
-      rest = rest.dropLast(step.count)
     }
+    place.missing = ancestors[unknown.lowerBound...]
   }
 
-  private static let readsMax = 64
+  /// The first of these directories that one transaction may read or create; at least one, if there are any.
+  func batch(of directories: ArraySlice<PathPrefix>) -> ArraySlice<PathPrefix> {
+    // A read takes two operations for each directory, and a write needs the other half for its node.
+    var batch = directories.prefix(max(1, min(Self.batchCountMax, operationsMax / 2)))
+    while batch.count > 1, batch.pathBytes > Self.batchBytesMax { batch = batch.dropLast() }
+    return batch
+  }
+
+  private static let batchCountMax: Int = 32
+  private static let batchBytesMax: Int = 64 << 10
 }

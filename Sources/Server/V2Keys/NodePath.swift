@@ -5,12 +5,15 @@ struct NodePath: Hashable, Sendable {
 
   static let root = NodePath(cleaned: [])
 
-  /// Nodes have fewer parts than this, and requests for others are refused: lists of a tree are written part by part,
-  /// and what a path's directories take together grows with the square of their number.
+  /// Every node has fewer components than this, which bounds the recursion of listings. Requests for deeper paths are rejected.
   static let depthMax = 1024
 
   private init(cleaned bytes: [UInt8]) {
     self.bytes = bytes
+  }
+
+  init(_ prefix: PathPrefix) {
+    bytes = Array(prefix.bytes)
   }
 
   /// Nil unless the path is obviously clean, as nearly all are.
@@ -19,7 +22,7 @@ struct NodePath: Hashable, Sendable {
     bytes = Array(text)
   }
 
-  /// Takes any text for a path from the root on, as Go's `path.Clean` would.
+  /// Normalizes any text to an absolute path, as Go's `path.Clean` does.
   init(cleaning text: some Collection<UInt8>) {
     if let path = NodePath(clean: text) {
       self = path
@@ -65,37 +68,32 @@ struct NodePath: Hashable, Sendable {
   /// The directory that the node is in; the root's is the root.
   var parent: NodePath { NodePath(cleaned: Array(bytes.prefix(max(nameStart - 1, 0)))) }
 
-  /// How many parts there are.
+  /// The number of components.
   var depth: Int { bytes.count { $0 == Self.slash } }
 
-  /// The directories above, from the first one below the root to the parent.
-  var ancestors: [NodePath] {
-    var found: [NodePath] = []
-    for index in bytes.indices.dropFirst() where bytes[index] == Self.slash {
-      found.append(NodePath(cleaned: Array(bytes[..<index])))
-    }
-    return found
-  }
+  /// The directories between the root and this node, in descending order.
+  var ancestors: ArraySlice<PathPrefix> { PathPrefix.all(of: self).dropFirst().dropLast() }
 
   /// A node in this directory. `name` must not be empty, nor have a slash.
   func child(_ name: some Collection<UInt8>) -> NodePath {
     NodePath(cleaned: bytes + [Self.slash] + name)
   }
 
-  /// Whether this is the other node or above it.
+  /// Whether this is `other` or one of its ancestors.
   func contains(_ other: NodePath) -> Bool {
     other.bytes.starts(with: bytes)
       && (other.bytes.count == bytes.count || other.bytes[bytes.count] == Self.slash)
   }
 
-  /// Whether lists of this directory and watches of it leave a node below it out, because its name or one on
-  /// the way to it begins with `_`.
-  func hides(_ descendant: NodePath) -> Bool {
-    let rest = descendant.bytes[min(bytes.count, descendant.bytes.count)...]
-    return zip(rest, rest.dropFirst()).contains { $0 == Self.slash && $1 == Self.underscore }
+  /// The ancestors, including the root, whose recursive watchers get this node's events. A name that begins with `_` hides the
+  /// node from all directories above that name.
+  var notifiedAncestors: ArraySlice<PathPrefix> {
+    let all: [PathPrefix] = PathPrefix.all(of: self)
+    let lastHiding: Int? = all.dropLast().lastIndex { bytes[$0.bytes.count + 1] == Self.underscore }
+    return all.dropLast().dropFirst(lastHiding.map { $0 + 1 } ?? 0)
   }
 
-  /// As errors name it.
+  /// The path in error messages.
   var text: [UInt8] { isRoot ? [Self.slash] : bytes }
 
   private static let slash = UInt8(ascii: "/")

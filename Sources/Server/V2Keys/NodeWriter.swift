@@ -15,8 +15,9 @@ struct NodeWriter: Sendable {
 
   /// How often a request starts over because of concurrent writes.
   static let attemptsMax = 1000
-  /// How many directories one transaction makes.
-  private static let directoriesMax = 32
+  /// The total length of the paths of the directories that one request may create. Each is stored with its whole path, so the
+  /// total grows with the square of the request's size.
+  private static let createdBytesMax: Int = 4 << 20
   /// How many nodes move to another lease in the transaction that changes their directory, and how many bytes their
   /// keys and values have. The others follow one by one.
   private static let movesMax = 64
@@ -83,7 +84,7 @@ struct NodeWriter: Sendable {
     return OrderedNames.number(at: last.key, in: span)
   }
 
-  /// Sets a file whose directory exists and does not expire; nil, and nothing was done, when it is otherwise.
+  /// Sets a file. Returns nil without a change if its directory is missing or has a TTL.
   private func set(
     _ request: KeysRequest,
     _ lease: NodeLease
@@ -140,8 +141,8 @@ struct NodeWriter: Sendable {
       .event(at: answer.revision, path: request.path, record)
   }
 
-  /// Makes a change if the place is still as it was seen. Returns nil when the request has to look again: others have
-  /// changed something there, or many directories had to be made first.
+  /// Makes a change on condition that `place` is unchanged. Returns nil if the request must read it again: after a concurrent
+  /// write, or after many ancestors were created first.
   private func make(
     _ change: NodeChange,
     at place: NodeLocation,
@@ -151,13 +152,15 @@ struct NodeWriter: Sendable {
     let layout = calls.layout
     let outcome = try change.outcome(at: place)
     let existingParent = calls.existingParent(of: place)
-    let directoriesMax = min(Self.directoriesMax, calls.operationsMax / 2)
-    guard place.missing.count <= directoriesMax else {
-      try await createParents(
-        place.missing,
-        below: existingParent,
-        stepLength: max(1, directoriesMax)
+    guard place.missing.pathBytes <= Self.createdBytesMax else {
+      throw KeysError(
+        .invalidField,
+        "the paths of the directories to create exceed \(Self.createdBytesMax >> 20) MiB together",
+        index: place.revision
       )
+    }
+    guard calls.batch(of: place.missing).count == place.missing.count else {
+      try await createParents(place.missing, below: existingParent)
       return nil
     }
     var transaction = Etcdserverpb.TxnRequest(
@@ -206,44 +209,44 @@ struct NodeWriter: Sendable {
   }
 }
 
-// The way to a node.
+// The creation of missing ancestors.
 extension NodeWriter {
   private func directories(
-    _ paths: some Sequence<NodePath>,
+    _ paths: ArraySlice<PathPrefix>,
     below existingParent: ExistingParent
   ) -> [Etcdserverpb.RequestOp] {
     paths.map {
       var record = NodeRecord(value: [], action: .none)
       record.leaseEnd = existingParent.leaseEnd
-      return .put(calls.layout.directory($0), record, lease: existingParent.lease)
+      return .put(calls.layout.directory(NodePath($0)), record, lease: existingParent.lease)
     }
   }
 
-  /// Makes more directories than one transaction can, from above; stops when others have changed something there.
+  /// Creates directories in several transactions, in descending order. Stops after a concurrent change of their parent.
   private func createParents(
-    _ missing: [NodePath],
-    below existingParent: ExistingParent,
-    stepLength: Int
+    _ missing: ArraySlice<PathPrefix>,
+    below existingParent: ExistingParent
   ) async throws(KeysError) {
-    var rest = missing[...]
+    // The transactions are larger than the request, which is all that the limits of connections count.
+    await calls.parentWrites.enter()
+    defer { calls.parentWrites.leave() }
+    var rest: ArraySlice<PathPrefix> = missing
     var compares = existingParent.compares
-    while let last = rest.prefix(stepLength).last {
-      let answer = try await calls.transact(
-        .init(
-          compare: compares,
-          success: directories(rest.prefix(stepLength), below: existingParent)
-        )
+    while !rest.isEmpty {
+      let batch: ArraySlice<PathPrefix> = calls.batch(of: rest)
+      let response = try await calls.transact(
+        .init(compare: compares, success: directories(batch, below: existingParent))
       )
-      guard answer.succeeded else { return }
-      let key = calls.layout.directory(last)
+      guard response.succeeded else { return }
+      let key = calls.layout.directory(NodePath(batch[batch.endIndex - 1]))
       compares = [.exists(key), .isOn(lease: existingParent.lease, key)]
-      rest = rest.dropFirst(stepLength)
+      rest = rest.dropFirst(batch.count)
     }
   }
 }
 
 extension KeysRequest {
-  /// Whether nothing of the node's past matters.
+  /// Whether the request sets a file regardless of its previous state.
   var isPlainSet: Bool {
     method == .put && !compares && previousExists == nil && !isDirectory && !isRefresh
   }

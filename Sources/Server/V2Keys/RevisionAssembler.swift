@@ -20,9 +20,9 @@ struct RevisionAssembler {
     /// The size of the changes without the largest, which is accepted whatever `--max-request-bytes` allows.
     var bytes = 0
     var largestBytes = 0
-    var deletedDirectories: Set<NodePath> = []
+    var deletedDirectories: Set<PathPrefix> = []
     /// The deleted directories for which `changes` lacks some of the nodes below them.
-    var abridged: Set<NodePath> = []
+    var abridged: Set<PathPrefix> = []
   }
 
   static let defaultBytesMax: Int = max(MemoryBudget.process.scaled(8 << 20), 2 << 20)
@@ -64,7 +64,7 @@ struct RevisionAssembler {
         draft.abridged.insert(directory)
         return
       }
-      if node.isDirectory { draft.deletedDirectories.insert(node.path) }
+      if node.isDirectory { draft.deletedDirectories.insert(PathPrefix(node.path)) }
     }
     let previousBytes: Int = change.prevKV?.value.count ?? 0
     let bytes: Int = 2 * pair.key.count + pair.value.count + previousBytes + Self.changeBytes
@@ -78,8 +78,13 @@ struct RevisionAssembler {
     guard let changes = draft.changes else { return Revision(index: draft.index, events: nil) }
     var events: [NodeEvent] = layout.events(at: draft.index, changes)
     // An expiry deletes keys in their order, in which a directory can follow its subdirectories.
-    let abridged: Set<NodePath> = draft.abridged.union(draft.abridged.flatMap(\.ancestors))
-    for place in events.indices where abridged.contains(events[place].event.node.path) {
+    var abridged: Set<PathPrefix> = []
+    for directory in draft.abridged {
+      for prefix in PathPrefix.all(of: NodePath(directory)).reversed() {
+        guard abridged.insert(prefix).inserted else { break }
+      }
+    }
+    for place in events.indices where abridged.contains(PathPrefix(events[place].event.node.path)) {
       events[place].removed = nil
     }
     return Revision(index: draft.index, events: events)

@@ -11,6 +11,7 @@ final class StoreCalls: Sendable {
   let fileReads = ReadQueue()
   let listReads = ReadQueue()
   let historyReads = ReadQueue()
+  let parentWrites = ReadQueue()
   let expirations = ExpirationSchedule()
   /// Calls the member's services as root: what the user may do was looked at before.
   let client: RPCClient

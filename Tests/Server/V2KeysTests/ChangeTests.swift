@@ -66,7 +66,7 @@ import Testing
   /// The error names the first directory of the path that does not exist.
   @Test func aMissingNodeIsNamedByTheFirstThatIsMissing() throws {
     var place = self.place()
-    place.missing = [path.parent]
+    place.missing = path.ancestors
     let change = NodeChange(try request("prevExist=true"), path: path)
     let error = #expect(throws: KeysError.self) { try change.outcome(at: place) }
     #expect(error == KeysError(.keyNotFound, "/a", index: 9))

@@ -49,10 +49,25 @@ import Testing
     #expect(KeyLayout(prefix: "//").file(path("/a")) == key("_etcd/v2//a"))
   }
 
+  @Test func anAncestorEqualsTheSamePathOnItsOwn() {
+    let known: Set<PathPrefix> = Set(["/ab", "/a/b", "/a/bc/d"].map { PathPrefix(path($0)) })
+    #expect(path("/a/b/c/d").ancestors.map(known.contains) == [false, true, false])
+    #expect(path("/a/bc/d/e").ancestors.map(known.contains) == [false, false, true])
+    #expect(path("/a").ancestors.isEmpty && NodePath.root.ancestors.isEmpty)
+  }
+
+  @Test(arguments: [
+    ("/", []), ("/a_", ["/"]), ("/a/b", ["/", "/a"]), ("/a/_b", []),
+    ("/_a/b/_c/d/e", ["/_a/b/_c", "/_a/b/_c/d"]),
+  ])
+  func aHiddenNameKeepsEventsFromTheDirectoriesAboveIt(node: String, notified: [String]) {
+    #expect(path(node).notifiedAncestors.map { NodePath($0) } == notified.map { path($0) })
+  }
+
   @Test func pathsAreCleaned() {
     #expect(path("//a/./b/../c/").bytes == key("/a/c"))
     #expect(path("/../..").isRoot)
-    #expect(path("/a/b/c").ancestors == [path("/a"), path("/a/b")])
+    #expect(path("/a/b/c").ancestors.map { NodePath($0) } == [path("/a"), path("/a/b")])
     #expect(path("/a/b").parent == path("/a"))
     #expect(path("/a").parent == .root)
   }
