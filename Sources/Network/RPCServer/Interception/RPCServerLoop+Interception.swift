@@ -108,6 +108,11 @@ extension RPCServerLoop {
 }
 
 extension ServerCall {
+  /// The call as interceptors see it; nil for the server's own calls. A stream keeps its user between its requests.
+  package var clientRequest: ClientRequest? {
+    loop.knownSlot(id).flatMap { $0.api == nil ? nil : $0.request }
+  }
+
   /// Records the caller's name for the interceptors.
   package func noteUser(_ name: [UInt8]) {
     guard let slot = loop.knownSlot(id), slot.api != nil else { return }
