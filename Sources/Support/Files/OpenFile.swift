@@ -22,6 +22,20 @@ package final class OpenFile: Sendable {
     }
   }
 
+  /// Opens an entry of an open directory. Fails if the entry is a symbolic link. `name` has no slash and no zero byte.
+  package init(
+    _ name: [UInt8],
+    in directory: OpenFile,
+    flags: Int32,
+    permissions: Int = 0o600
+  ) throws(FileError) {
+    let terminated: [CChar] = name.map { CChar(truncatingIfNeeded: $0) } + [0]
+    path = "\(directory.path)/\(String(decoding: name, as: UTF8.self))"
+    descriptor = try FileError.check(.open, path) {
+      openat(directory.descriptor, terminated, flags | O_CLOEXEC | O_NOFOLLOW, mode_t(permissions))
+    }
+  }
+
   package convenience init(reading path: String) throws(FileError) {
     try self.init(path, flags: O_RDONLY)
   }

@@ -24,6 +24,7 @@ DARWIN_OVERLAY = """
 public var errno: Int32 { get { 0 } set {} }
 public func open(_ path: UnsafePointer<CChar>, _ flags: Int32) -> Int32 { 0 }
 public func open(_ path: UnsafePointer<CChar>, _ flags: Int32, _ mode: mode_t) -> Int32 { 0 }
+public func openat(_ directory: Int32, _ path: UnsafePointer<CChar>, _ flags: Int32, _ mode: mode_t) -> Int32 { 0 }
 public func fcntl(_ file: Int32, _ command: Int32, _ value: Int32) -> Int32 { 0 }
 public let S_IFMT: mode_t = 0, S_IFREG: mode_t = 0, S_IFDIR: mode_t = 0, S_IROTH: mode_t = 0
 public let CLOCK_REALTIME = _CLOCK_REALTIME, CLOCK_MONOTONIC = _CLOCK_MONOTONIC
