@@ -36,6 +36,8 @@ final class ArchiveProgress: Sendable {
     var ownBase: StreamPosition?
     /// The index of the oldest base snapshot that must be kept. Earlier objects have expired.
     var oldestNeeded: LogIndex?
+    /// The state in the oldest base snapshot that the target has; nil until the target is listed.
+    var earliest: RestorePoint?
 
     /// The latest state of this term at which `base`, or a segment after it, ends. It was taken from the replica, or
     /// compared with it. A later base snapshot does not count, because it may lie inside a segment.

@@ -177,6 +177,10 @@ package final class Archiver: Sendable {
       report.failure = ""
     }
     if isUploading { report.lostKeyFingerprint = state.lostKey ?? 0 }
+    // The oldest points are the first to need a key that is lost.
+    if latest != nil, state.lostKey == nil {
+      report.earliest = state.stream?.earliest?.position.message
+    }
     report.renewalFailure = target.store.renewalFailure ?? ""
     return report
   }

@@ -98,6 +98,8 @@ final class BaseKeeper {
     chain?.replayCost += stream.replayCost - audit.stream.replayCost
     // Also while a base snapshot is due, because that may fail for lack of space.
     if chain?.isReadable == true { self.audit?.bases = pruner.prune(audit.bases, within: ledger) }
+    let earliest: RestorePoint? = self.audit?.bases.first?.end
+    progress.update { if $0.stream?.continues(stream) == true { $0.stream?.earliest = earliest } }
     guard let reason = policy.reason(for: chain, now: .now) else {
       attempts = 0
       wasCancelled = false

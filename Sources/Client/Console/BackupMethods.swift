@@ -36,7 +36,8 @@ enum BackupMethods {
 
   private static func json(_ report: Martletpb.BackupReport) -> JSONValue {
     [
-      "url": .string(report.url), "latest": report.latest.map { json($0) },
+      "url": .string(report.url), "earliest": report.earliest.map { json($0) },
+      "latest": report.latest.map { json($0) },
       "lagMilliseconds": .integer(report.lagMilliseconds), "failure": .string(report.failure),
       "isEncrypted": .bool(report.keyFingerprint != 0), "heldBytes": .integer(report.heldBytes),
       "heldBytesMax": .integer(report.heldBytesMax),

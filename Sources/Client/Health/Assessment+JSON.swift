@@ -113,7 +113,7 @@ extension Assessment {
   private static func json(_ backup: Martletpb.BackupReport) -> JSONValue {
     [
       "url": .string(backup.url), "is_uploading": .bool(backup.isUploading),
-      "latest": backup.latest.map { json($0) },
+      "earliest": backup.earliest.map { json($0) }, "latest": backup.latest.map { json($0) },
       "verified": backup.verification.flatMap { json($0) },
       "verification_failed": backup.verification.map { .bool($0.failures > 0) },
       "doubt": text(backup.verification?.doubt ?? ""),

@@ -29,6 +29,7 @@ extension ClusterView {
       return backups.prefix(1).flatMap { [Wording.printable($0.report.url), "no member uploads"] }
     }
     var facts = [report.latest.map { "written up to \($0.text)" } ?? "no known restore point"]
+    if let earliest = report.earliest { facts.append("begins at \(earliest.text)") }
     if report.lagMilliseconds >= 2000 { facts.append("\(report.lagText) behind") }
     if report.keyFingerprint != 0 { facts.append("encrypted") }
     facts.append("uploaded by \(member.label)")

@@ -289,6 +289,12 @@ def test_retention_prunes_only_the_own_history(target):
             return len(own) > 1 and own[0].revision > 3
         eventually("pruning", has_pruned, pause=0.2)
         wait_until_restorable(member)
+
+        def reports_the_oldest_base() -> bool:
+            report = json.loads(martletctl(member, "status", "-w=json", check=False).stdout)["backup"]
+            oldest = next(item for item in objects(target) if item.path != foreign and item.start is None)
+            return report.get("earliest", {}).get("revision") == oldest.revision
+        eventually("the earliest restore point in the status", reports_the_oldest_base, pause=0.2)
     assert foreign.exists()
 
 

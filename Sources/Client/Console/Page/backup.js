@@ -24,6 +24,7 @@ function verification({ verification: report, failure }) {
 function upload({ name, backup }, hasAuthorities) {
   return properties(
     ["target", literal(backup.url)],
+    backup.earliest && ["earliest restore point", position(backup.earliest)],
     ["written up to", backup.latest ? position(backup.latest) : "no known restore point"],
     ["lag", backup.lagMilliseconds < 1000 ? "less than 1 s" : duration(backup.lagMilliseconds / 1000)],
     ["uploaded by", literal(name)],

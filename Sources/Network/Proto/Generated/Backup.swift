@@ -506,6 +506,8 @@ extension Martletpb {
     public var lostKeyFingerprint: UInt64 = 0
     /// Why the temporary credentials for the target could not be renewed; empty unless the last attempt failed.
     public var renewalFailure: String = ""
+    /// The oldest point that can be restored, without term and hash; absent if this member does not know it. The backup may have gaps after it.
+    public var earliest: Martletpb.StreamPosition? = nil
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -525,7 +527,8 @@ extension Martletpb {
       hasWrongTarget: Bool = false,
       isDisplaced: Bool = false,
       lostKeyFingerprint: UInt64 = 0,
-      renewalFailure: String = ""
+      renewalFailure: String = "",
+      earliest: Martletpb.StreamPosition? = nil
     ) {
       self.url = url
       self.isUploading = isUploading
@@ -544,6 +547,7 @@ extension Martletpb {
       self.isDisplaced = isDisplaced
       self.lostKeyFingerprint = lostKeyFingerprint
       self.renewalFailure = renewalFailure
+      self.earliest = earliest
     }
 
     public init() {}
@@ -629,6 +633,12 @@ extension Martletpb.BackupReport {
 
     /// Why the temporary credentials for the target could not be renewed; empty unless the last attempt failed.
     @inlinable public var renewalFailure: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.renewal_failure.data, count: raw.pointee.renewal_failure.len) }
+
+    /// The oldest point that can be restored, without term and hash; absent if this member does not know it. The backup may have gaps after it.
+    @inlinable public var earliest: Martletpb.StreamPosition.View? {
+      guard let pointer = raw.pointee.earliest else { return nil }
+      return Martletpb.StreamPosition.View(raw: pointer)
+    }
   }
 }
 
@@ -651,6 +661,7 @@ extension Martletpb.BackupReport: WireMessage {
     isDisplaced = view.isDisplaced
     lostKeyFingerprint = view.lostKeyFingerprint
     renewalFailure = String(decoding: view.renewalFailure, as: UTF8.self)
+    earliest = view.earliest.map { Martletpb.StreamPosition($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__BackupReport> {
@@ -672,6 +683,7 @@ extension Martletpb.BackupReport: WireMessage {
     raw.pointee.is_displaced = isDisplaced ? 1 : 0
     raw.pointee.lost_key_fingerprint = lostKeyFingerprint
     raw.pointee.renewal_failure = arena.copy(renewalFailure)
+    if let earliest { raw.pointee.earliest = earliest.build(in: arena) }
     return raw
   }
 }

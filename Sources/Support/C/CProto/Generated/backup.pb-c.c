@@ -438,7 +438,7 @@ const ProtobufCMessageDescriptor martletpb__backup_verification__descriptor =
   (ProtobufCMessageInit) martletpb__backup_verification__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__backup_report__field_descriptors[17] =
+static const ProtobufCFieldDescriptor martletpb__backup_report__field_descriptors[18] =
 {
   {
     "url",
@@ -644,8 +644,21 @@ static const ProtobufCFieldDescriptor martletpb__backup_report__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "earliest",
+    41,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__BackupReport, earliest),
+    &martletpb__stream_position__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__backup_report__field_indices_by_name[] = {
+  17,   /* field[17] = earliest */
   4,   /* field[4] = failure */
   13,   /* field[13] = has_wrong_target */
   6,   /* field[6] = held_bytes */
@@ -669,7 +682,7 @@ static const ProtobufCIntRange martletpb__backup_report__number_ranges[3 + 1] =
   { 1, 0 },
   { 20, 10 },
   { 40, 16 },
-  { 0, 17 }
+  { 0, 18 }
 };
 const ProtobufCMessageDescriptor martletpb__backup_report__descriptor =
 {
@@ -679,7 +692,7 @@ const ProtobufCMessageDescriptor martletpb__backup_report__descriptor =
   "Martletpb__BackupReport",
   "martletpb",
   sizeof(Martletpb__BackupReport),
-  17,
+  18,
   martletpb__backup_report__field_descriptors,
   martletpb__backup_report__field_indices_by_name,
   3,  martletpb__backup_report__number_ranges,

@@ -696,8 +696,9 @@ static const martlet_field fields_115[] = {  // martletpb.BackupReport
   {24, MARTLET_BOOL, 0, 0, NULL, "isDisplaced", 0},
   {25, MARTLET_UINT64, 0, 0, NULL, "lostKeyFingerprint", 0},
   {40, MARTLET_STRING, 0, 0, NULL, "renewalFailure", 0},
+  {41, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "earliest", 0},
 };
-static const uint8_t lookup_115[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 0, 0, 0, 0, 0, 0, 0, 0, 0, 11, 12, 13, 14, 15, 16, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 17};
+static const uint8_t lookup_115[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 0, 0, 0, 0, 0, 0, 0, 0, 0, 11, 12, 13, 14, 15, 16, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 17, 18};
 
 static const martlet_field fields_116[] = {  // martletpb.BackupVerification
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "position", 0},
@@ -1616,7 +1617,7 @@ const martlet_message martlet_messages[220] = {
   {&martletpb__authority_state__descriptor, fields_112, lookup_112, 9, 8},
   {&martletpb__authority_status_request__descriptor, NULL, NULL, 0, 0},
   {&martletpb__authority_status_response__descriptor, fields_114, lookup_114, 3, 2},
-  {&martletpb__backup_report__descriptor, fields_115, lookup_115, 41, 17},
+  {&martletpb__backup_report__descriptor, fields_115, lookup_115, 42, 18},
   {&martletpb__backup_verification__descriptor, fields_116, lookup_116, 5, 4},
   {&martletpb__call_phase__descriptor, fields_117, lookup_117, 3, 2},
   {&martletpb__certificate_notice__descriptor, fields_118, lookup_118, 5, 4},

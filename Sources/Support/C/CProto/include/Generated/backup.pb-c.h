@@ -125,10 +125,11 @@ struct  Martletpb__BackupReport
   protobuf_c_boolean is_displaced;
   uint64_t lost_key_fingerprint;
   ProtobufCBinaryData renewal_failure;
+  Martletpb__StreamPosition *earliest;
 };
 #define MARTLETPB__BACKUP_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__backup_report__descriptor) \
-    , {0,NULL}, 0, NULL, 0, {0,NULL}, 0, 0, 0, 0, 0, NULL, 0, {0,NULL}, 0, 0, 0, {0,NULL} }
+    , {0,NULL}, 0, NULL, 0, {0,NULL}, 0, 0, 0, 0, 0, NULL, 0, {0,NULL}, 0, 0, 0, {0,NULL}, NULL }
 
 
 struct  Martletpb__VerificationReport
