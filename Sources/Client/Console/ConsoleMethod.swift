@@ -20,6 +20,11 @@ struct ConsoleStore: Sendable {
   var client: Client { connection.client }
   /// The page may then show stale data, on which no change must be based.
   var hasReadStandby: Bool { connection.standbyReads?.hasReadStandby ?? false }
+
+  /// A connection that omits the keys of the prefix that the user may not read. Permissions can change, so it serves one call.
+  func view(of prefix: Data) async throws -> Connection {
+    try await connection.narrowed(to: user, in: .prefix([UInt8](prefix)))
+  }
 }
 
 /// One call of the page.

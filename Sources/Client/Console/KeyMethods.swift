@@ -11,24 +11,27 @@ enum KeyMethods {
     return [
       "level": .call { (request: LevelRequest) in
         let start = request.start.map { [UInt8]($0) }
+        let view: Connection = try await store.view(of: request.prefix)
         return try await LevelPart.read(
-          TreeLevel(connection, below: [UInt8](request.prefix), from: start)
+          TreeLevel(view, below: [UInt8](request.prefix), from: start)
         )
       },
       "sizes": .stream { (request: LevelRequest, lines) in
         let start = request.start.map { [UInt8]($0) }
-        try await KeyScan(connection, lines).sizes(below: [UInt8](request.prefix), from: start)
+        let view: Connection = try await store.view(of: request.prefix)
+        try await KeyScan(view, lines).sizes(below: [UInt8](request.prefix), from: start)
       },
       "estimates": .call { (request: EstimateRequest) in
         let means = try await KeyScan.meanBytes(
           of: request.names.map { [UInt8]($0) },
           below: [UInt8](request.prefix),
-          connection
+          try await store.view(of: request.prefix)
         )
         return .array(means.map { .integer($0) })
       },
       "search": .stream { (request: SearchRequest, lines) in
-        try await KeyScan(connection, lines).search(request, store.decoder)
+        let view: Connection = try await store.view(of: request.prefix)
+        try await KeyScan(view, lines).search(request, store.decoder)
       },
       "key": .call { (request: KeyRequest) in try await key(request, store) },
       "keyRevision": .call { (request: KeyRequest) in
@@ -39,6 +42,13 @@ enum KeyMethods {
         ]
       },
       "put": .call(changes: true) { (request: PutRequest) in try await put(request, connection) },
+      "syntax": .call { (request: SyntaxRequest) in
+        let objection: String? = ValueSyntax.objection(
+          to: [UInt8](request.new),
+          replacing: [UInt8](request.old)
+        )
+        return ["objection": objection.map { .string($0) }]
+      },
       "delete": .call(changes: true) { (request: DeleteRequest) in
         let key = [UInt8](request.key)
         return try await change(key, from: request.modRevision, .delete, connection)
@@ -56,7 +66,7 @@ enum KeyMethods {
         return await list.json(of: key, connection)
       },
       "watch": .stream { (request: WatchRequest, lines) in
-        try await watch(request, lines, store.client)
+        try await watch(request, lines, try await store.view(of: request.prefix))
       },
     ]
   }
@@ -88,6 +98,11 @@ enum KeyMethods {
     var modRevision: Int64
     /// In seconds: the key gets a lease of its own. nil: it keeps the lease that it has.
     var ttl: Int64?
+  }
+
+  struct SyntaxRequest: Decodable, Sendable {
+    var old: Data
+    var new: Data
   }
 
   struct DeleteRequest: Decodable, Sendable {
@@ -177,28 +192,43 @@ enum KeyMethods {
   /// The longest part of a value that an event has, in bytes.
   private static let previewBytesMax = 2 << 10
 
+  /// A user who may read several parts of the prefix needs a watch for each. Their events are sent as they arrive.
   private static func watch(
     _ request: WatchRequest,
     _ lines: JSONLines,
-    _ client: Client
+    _ connection: Connection
   ) async throws {
-    let watch = try await client.watch(.prefix([UInt8](request.prefix)))
-    try await lines.send(.object([("revision", .integer(watch.revision))]))
-    for try await batch in watch.batches {
-      let events = batch.events.map { event -> JSONValue in
-        var pair = event.keyValue.message
-        let summary = ValueDecoder.summary(of: pair.value)
-        pair.value = summary.map { Array($0.utf8) } ?? Array(pair.value.prefix(previewBytesMax))
-        return .object([
-          ("kind", .string(event.kind == .delete ? "delete" : event.isCreation ? "create" : "put")),
-          ("bytes", .integer(event.keyValue.value.count)), ("key", json(pair)),
-        ])
+    let ranges: [KeyRange] = connection.watchedRanges(prefix: [UInt8](request.prefix))
+    let watches: [Watch] = try await Concurrency.map(ranges) {
+      try await connection.client.watch($0)
+    }
+    try await lines.send(["revision": .integer(watches.map(\.revision).max() ?? 0)])
+    try await withThrowingTaskGroup(of: (Watch, WatchBatch?).self) { group in
+      for watch in watches { group.addTask { try await next(of: watch) } }
+      while case (let watch, let batch?)? = try await group.next() {
+        try await lines.send(["events": .array(batch.events.map { json($0) })])
+        group.addTask { try await next(of: watch) }
       }
-      try await lines.send(.object([("events", .array(events))]))
+      group.cancelAll()
     }
   }
 
+  private static func next(of watch: Watch) async throws -> (Watch, WatchBatch?) {
+    var batches = watch.batches.makeAsyncIterator()
+    return (watch, try await batches.next())
+  }
+
   // MARK: JSON
+
+  private static func json(_ event: WatchEvent) -> JSONValue {
+    var pair = event.keyValue.message
+    let summary = ValueDecoder.summary(of: pair.value)
+    pair.value = summary.map { Array($0.utf8) } ?? Array(pair.value.prefix(previewBytesMax))
+    return .object([
+      ("kind", .string(event.kind == .delete ? "delete" : event.isCreation ? "create" : "put")),
+      ("bytes", .integer(event.keyValue.value.count)), ("key", json(pair)),
+    ])
+  }
 
   private static func json(_ pair: Mvccpb.KeyValue) -> JSONValue {
     let lease = pair.lease == 0 ? "" : LeaseID(rawValue: pair.lease).description

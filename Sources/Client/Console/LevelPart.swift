@@ -1,6 +1,7 @@
 import MartletClient
 import MartletJSON
 import MartletKeyTools
+import MartletProto
 
 /// The beginning of a level of the tree, as the page loads it: as much as fits, and as can be read quickly.
 enum LevelPart {
@@ -30,6 +31,9 @@ enum LevelPart {
       ("revision", .integer(entries.revision)), ("count", .integer(entries.count)),
       ("next", entries.rest.map { .bytes($0) } ?? .null), ("entries", .array(rows)),
     ]
+    if level.connection.readable?.cover(.prefix(level.prefix)) == false {
+      fields.append(("isPartial", .bool(true)))
+    }
     if let inner = entries.onlyDirectory { fields.append(("inner", try await read(inner))) }
     return .object(fields)
   }

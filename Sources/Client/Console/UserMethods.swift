@@ -1,5 +1,4 @@
 import FoundationEssentials
-import MartletBase
 import MartletClient
 import MartletJSON
 import MartletKeyTools
@@ -10,13 +9,14 @@ enum UserMethods {
   static func all(_ store: ConsoleStore) -> [String: ConsoleMethod] {
     [
       "users": .call { (_: NoFields) in try await users(store) },
+      "rights": .call { (_: NoFields) in ["isRoot": .bool(try await store.connection.isRoot())] },
       "folderAccess": .call { (request: FolderMethods.FolderRequest) in
         // Without a user's name, only an attempt can tell.
         guard !store.user.isEmpty, try await store.client.auth.status().isEnabled else {
           return ["canWrite": .bool(true)]
         }
         let roles = try await roles(of: store.user, store.connection)
-        return ["canWrite": .bool(Role.permitWriting(roles, prefix: [UInt8](request.prefix)))]
+        return ["canWrite": .bool(Role.permit(roles, .write, .prefix([UInt8](request.prefix))))]
       },
       "access": .call { (request: AccessRequest) in
         let key = [UInt8](request.key)
@@ -112,37 +112,17 @@ struct Role {
   /// This role has all permissions.
   static let all = "root"
 
-  enum Access {
-    case read, write
+  /// Whether the roles together permit the access to every key of the range.
+  static func permit(
+    _ roles: [Role],
+    _ access: Authpb.Permission.Kind,
+    _ range: Etcdserverpb.RangeRequest
+  ) -> Bool {
+    roles.contains { $0.name == all }
+      || PermittedKeys(roles.flatMap(\.permissions), for: access).cover(range)
   }
 
-  /// Whether the roles together permit writing every key with the prefix.
-  static func permitWriting(_ roles: [Role], prefix: [UInt8]) -> Bool {
-    if roles.contains(where: { $0.name == all }) { return true }
-    let wanted = Etcdserverpb.RangeRequest.prefix(prefix)
-    let ranges = roles.flatMap(\.permissions).filter {
-      $0.permType != .read && !$0.rangeEnd.isEmpty
-    }
-    var uncovered = wanted.key
-    for range in ranges.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
-      if uncovered.lexicographicallyPrecedes(range.key) { return false }
-      if range.rangeEnd == RangeEnd.none { return true }
-      if uncovered.lexicographicallyPrecedes(range.rangeEnd) { uncovered = range.rangeEnd }
-      if wanted.rangeEnd != RangeEnd.none, !uncovered.lexicographicallyPrecedes(wanted.rangeEnd) {
-        return true
-      }
-    }
-    return false
-  }
-
-  func permits(_ access: Access, _ key: [UInt8]) -> Bool {
-    name == Self.all
-      || permissions.contains { permission in
-        guard permission.permType != (access == .read ? .write : .read) else { return false }
-        let end = permission.rangeEnd
-        if end.isEmpty { return key == permission.key }
-        return !key.lexicographicallyPrecedes(permission.key)
-          && (end == RangeEnd.none || key.lexicographicallyPrecedes(end))
-      }
+  func permits(_ access: Authpb.Permission.Kind, _ key: [UInt8]) -> Bool {
+    Self.permit([self], access, .init(key: key))
   }
 }

@@ -5,29 +5,41 @@ extension Connection {
   /// How often a watch's progress is requested. etcd does not respond while the watch is behind.
   private static let progressInterval = Duration.milliseconds(100)
 
-  /// Calls `body` with the changes of a range in these revisions, which must not lie in the future.
+  /// Calls `body` with the changes of disjoint ranges in these revisions, which must not lie in the future, the oldest first.
   func forEachEvent(
-    _ range: KeyRange,
+    _ ranges: [KeyRange],
     _ revisions: ClosedRange<Int64>,
     includesPrevious: Bool = false,
     _ body: (WatchEvent) async throws -> Void
   ) async throws {
-    let watch = try await client.watch(
-      range,
-      WatchOptions(startRevision: revisions.lowerBound, includesPrevious: includesPrevious)
+    let options = WatchOptions(
+      startRevision: revisions.lowerBound,
+      includesPrevious: includesPrevious
     )
+    let watches: [Watch] = try await Concurrency.map(ranges) { try await client.watch($0, options) }
     let asking = Task {
       while !Task.isCancelled {
-        await watch.requestProgress()
+        for watch in watches { await watch.requestProgress() }
         try? await Task.sleep(for: Self.progressInterval)
       }
     }
     defer { asking.cancel() }
-    while let batch = try await nextBatch(of: watch, range) {
-      for event in batch.events where revisions.contains(event.revision) { try await body(event) }
-      if batch.revision >= revisions.upperBound { break }
+    // The revision up to which each watch has delivered. An event waits until all have reached it.
+    var reached = [Int64](repeating: revisions.lowerBound - 1, count: watches.count)
+    var waiting: [WatchEvent] = []
+    while let slowest = reached.indices.min(by: { reached[$0] < reached[$1] }),
+      reached[slowest] < revisions.upperBound,
+      let batch = try await nextBatch(of: watches[slowest], ranges[slowest])
+    {
+      reached[slowest] = max(reached[slowest], batch.revision)
+      waiting += batch.events.filter { revisions.contains($0.revision) }
+      waiting.sort { $0.revision < $1.revision }
+      let complete: Int64 = reached.min() ?? 0
+      let ready: ArraySlice<WatchEvent> = waiting.prefix { $0.revision <= complete }
+      for event in ready { try await body(event) }
+      waiting = Array(waiting.dropFirst(ready.count))
     }
-    await watch.cancel()
+    for watch in watches { await watch.cancel() }
   }
 
   /// The wait has no time limit, because a member may have to read its whole history. It fails if no progress can end it.
@@ -60,7 +72,7 @@ extension Connection {
       guard next <= last else { return oldest }
       do {
         try await forEachEvent(
-          prefix.isEmpty ? .all : .prefix(prefix),
+          watchedRanges(prefix: prefix),
           next...last,
           includesPrevious: includesPrevious
         ) { event in

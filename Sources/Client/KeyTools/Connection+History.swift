@@ -105,7 +105,7 @@ extension Connection {
 
   private func hasTime(_ revision: Int64) async throws -> Bool {
     var key: [UInt8]?
-    try await forEachEvent(.all, revision...revision) { key = $0.key }
+    try await forEachEvent([.all], revision...revision) { key = $0.key }
     guard let key else { return false }
     return try await origins(of: [.init(key: key, revision: revision)]).contains { $0.time != 0 }
   }

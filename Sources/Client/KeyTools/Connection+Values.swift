@@ -16,26 +16,33 @@ extension Connection {
     of reads: ArraySlice<(key: [UInt8], revision: Int64)>,
     isKeysOnly: Bool
   ) async throws(ClientError) -> [Mvccpb.KeyValue?] {
-    guard !reads.isEmpty else { return [] }
-    let operations = reads.map { read in
+    let requests: [Etcdserverpb.RangeRequest] = reads.map { read in
       var request = Etcdserverpb.RangeRequest(key: read.key)
       request.revision = read.revision
       request.keysOnly = isKeysOnly
-      return Etcdserverpb.RequestOp(request: .requestRange(request))
+      return request
     }
+    return try await ranges(requests[...]).map(\.kvs.first)
+  }
+
+  /// The responses to the requests, read in as few transactions as the server allows.
+  func ranges(
+    _ requests: ArraySlice<Etcdserverpb.RangeRequest>
+  ) async throws(ClientError) -> [Etcdserverpb.RangeResponse] {
+    guard !requests.isEmpty else { return [] }
+    let operations = requests.map { Etcdserverpb.RequestOp(request: .requestRange($0)) }
     do throws(ClientError) {
       let response = try await waitingForRate.txn(.init(success: operations), isRead: true)
       return response.responses.map { operation in
-        guard case .responseRange(let range) = operation.response else { return nil }
-        return range.kvs.first
+        guard case .responseRange(let range) = operation.response else { return .init() }
+        return range
       }
     } catch {
-      guard error.code == .tooManyOperations || error.isTooLarge, reads.count > 1 else {
+      guard error.code == .tooManyOperations || error.isTooLarge, requests.count > 1 else {
         throw error
       }
-      let middle = reads.startIndex + reads.count / 2
-      return try await values(of: reads[..<middle], isKeysOnly: isKeysOnly)
-        + values(of: reads[middle...], isKeysOnly: isKeysOnly)
+      let middle = requests.startIndex + requests.count / 2
+      return try await ranges(requests[..<middle]) + ranges(requests[middle...])
     }
   }
 }

@@ -15,6 +15,8 @@ package struct Connection: Sendable {
   package private(set) var waitsForRate = false
   /// If set, reads wait out any outage, and it is called after each failure.
   package var onOutage: (@Sendable (ClientError) -> Void)?
+  /// If set, ranges omit all other keys; see `narrowed(to:in:)`. It has at least one key.
+  package internal(set) var readable: PermittedKeys?
 
   package init(client: Client, timeout: Duration, standbyReads: StandbyReads? = nil) {
     self.standbyReads = standbyReads
@@ -70,7 +72,8 @@ package struct Connection: Sendable {
     _ request: Etcdserverpb.RangeRequest,
     at endpoint: String? = nil
   ) async throws(ClientError) -> Etcdserverpb.RangeResponse {
-    try await call("KV/Range", request, isRead: true, at: endpoint)
+    if let readable { return try await read(request, within: readable) }
+    return try await call("KV/Range", request, isRead: true, at: endpoint)
   }
 
   package func txn(

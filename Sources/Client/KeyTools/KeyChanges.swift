@@ -112,7 +112,7 @@ package struct KeyChanges: Sendable {
         // The read does not show a deletion at the oldest revision.
         let next: Int64 = max(told + 1, oldest)
         if next <= last {
-          try await connection.forEachEvent(.key(key), next...last) { event in
+          try await connection.forEachEvent([.key(key)], next...last) { event in
             told = event.revision
             try await body(Change(event))
           }

@@ -130,7 +130,7 @@ final class PageFetch<Page: KeyPage>: Sendable {
   private let task: Task<Page, any Error>
 
   init(_ connection: Connection, _ request: Etcdserverpb.RangeRequest) {
-    task = Task { try await connection.call("KV/Range", request, isRead: true) }
+    task = Task { try await connection.page(request) }
   }
 
   deinit { task.cancel() }

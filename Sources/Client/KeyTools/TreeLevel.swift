@@ -17,7 +17,7 @@ package struct TreeLevel: AsyncSequence, Sendable {
     package var lease: Int64 = 0
   }
 
-  let connection: Connection
+  package let connection: Connection
   package let prefix: [UInt8]
   /// Where to begin; nil for the first name.
   var start: [UInt8]?

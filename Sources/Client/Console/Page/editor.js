@@ -1,6 +1,7 @@
 // The editor of a value.
 
-import { button, element } from "./elements.js";
+import { button, confirm, element } from "./elements.js";
+import { call } from "./server.js";
 import { compactJSON, decode, encode, formatJSON, fromHex, toHex } from "./text.js";
 
 /** Edits bytes as text, as JSON that is checked, or in hexadecimal. */
@@ -11,12 +12,14 @@ export class Editor {
     this.lineEnd = text?.includes("\r\n") ? "\r\n" : "\n";
     const isText = text !== null && text.replaceAll("\r\n", this.lineEnd === "\r\n" ? "" : "\r\n").match(this.lineEnd === "\r\n" ? /[\r\n]/ : /\r/) === null;
     this.save = save;
-    this.area = element("textarea", {
-      className: "code", spellcheck: "false", rows: "16", "aria-label": "Value", onkeydown: (event) => {
-        if (event.key === "Escape") leave();
-        if ((event.ctrlKey || event.metaKey) && event.key === "s") { event.preventDefault(); this.submit(); }
-      },
-    });
+    this.shortcuts = (event) => {
+      const action = event.key === "Escape" ? leave : (event.ctrlKey || event.metaKey) && event.key === "s" ? () => this.submit() : null;
+      if (!action || event.isComposing) return;
+      // Otherwise the same Esc would close the question that it opens.
+      event.preventDefault();
+      action();
+    };
+    this.area = element("textarea", { className: "code", spellcheck: "false", rows: "16", "aria-label": "Value" });
     this.kind = element("select", { "aria-label": "Edit as", onchange: () => this.convert() },
       [["text", "Text"], ["json", "JSON (validated)"], ["hex", "Hex"]].filter(([name]) => isText || name === "hex")
         .map(([name, label]) => element("option", { value: name }, label)));
@@ -30,7 +33,7 @@ export class Editor {
     };
     this.shapes = element("span", {}, button("Format", reshape(formatJSON)), button("Minify", reshape(compactJSON)));
     this.shapes.hidden = this.shownKind !== "json";
-    this.element = element("div", { className: "editor" },
+    this.element = element("div", { className: "editor", onkeydown: this.shortcuts },
       element("p", { className: "actions" }, this.kind, this.shapes), this.area, this.trouble,
       element("p", { className: "actions" }, button("Save", () => this.submit(), { className: "main", id: "save" }), button("Cancel", leave)));
   }
@@ -80,7 +83,20 @@ export class Editor {
     const bytes = this.bytes(this.shownKind);
     if (bytes === null) return this.complain("Expected pairs of hexadecimal digits. Nothing was saved.");
     this.trouble.replaceChildren();
-    await this.save(bytes);
+    if (await this.maySave(bytes)) await this.save(bytes);
+  }
+
+  /** Asks before a value that was valid JSON or YAML is replaced by one that is not. */
+  async maySave(bytes) {
+    if (!this.startBytes) return true;
+    try {
+      const { objection } = await call("syntax", { old: btoa(this.startBytes), new: btoa(bytes) });
+      if (!objection || await confirm("Save an invalid value?", objection, "Save anyway")) return true;
+      this.complain(`${objection} Nothing was saved.`);
+    } catch (error) {
+      this.complain(error.message, error.detail);
+    }
+    return false;
   }
 
   complain(message, detail = "", more = []) {

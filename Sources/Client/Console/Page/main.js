@@ -15,6 +15,9 @@ import { followVerdict } from "./verdict.js";
 import * as watch from "./watch.js";
 
 const pages = { keys, watch, members, leases, users, load, backup, settings, certificates, limits };
+/** The pages that have nothing for a user without the root role. */
+const rootPages = ["load", "settings", "certificates"];
+const tab = (name) => document.querySelector(`nav a[data-page=${name}]`);
 const main = document.getElementById("main");
 let about;
 let current;
@@ -50,9 +53,9 @@ document.getElementById("help-button").onclick = () => help.showModal();
 document.addEventListener("keydown", (event) => {
   if (event.ctrlKey || event.metaKey || event.altKey || event.defaultPrevented || !about) return;
   if (event.target.closest("input, textarea, select, dialog")) return;
-  const place = "1234567890".indexOf(event.key);
+  const pageName = Object.keys(pages)["1234567890".indexOf(event.key)];
   if (event.key === "?") help.showModal();
-  else if (place >= 0) location.hash = `#/${Object.keys(pages)[place]}/`;
+  else if (pageName && !tab(pageName).hidden) location.hash = `#/${pageName}/`;
   else if (current?.page.shortcuts?.[event.key]) {
     clearFailure();
     current.page.shortcuts[event.key]();
@@ -73,6 +76,13 @@ function describe({ user, endpoints, isReadOnly, version }) {
     element("span", { title: endpoints.join("\n") }, `${user ? `${user} at ` : ""}${endpoints[0]}${endpoints.length > 1 ? ` and ${endpoints.length - 1} more` : ""}`));
 }
 
+/** Hides what the user cannot use. The page does not wait for this, because the cluster may be unavailable. */
+async function hideRootControls() {
+  const { isRoot } = await call("rights").catch(() => ({ isRoot: true }));
+  for (const name of rootPages) tab(name).hidden = !isRoot;
+  document.body.classList.toggle("restricted", !isRoot);
+}
+
 async function start() {
   const secret = location.hash.match(/^#([\w-]{24})$/)?.[1];
   if (secret) {
@@ -87,6 +97,7 @@ async function start() {
   }
   about = await call("about");
   describe(about);
+  hideRootControls();
   followVerdict();
   window.addEventListener("hashchange", route);
   if (!location.hash) history.replaceState(null, "", "#/keys/");

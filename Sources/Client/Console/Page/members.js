@@ -73,7 +73,7 @@ export function open(main, about) {
       return element("article", { className: "alarm" },
         element("h2", {}, `${alarm.kind} alarm on ${member ? nameOf(member) : alarm.member}`),
         (advice[alarm.kind] ?? (() => null))(Math.max(0, ...members.map(({ revision }) => revision ?? 0))),
-        about.isReadOnly ? null : button("Disarm", () => disarm(alarm)));
+        about.isReadOnly ? null : button("Disarm", () => disarm(alarm), { className: "needs-root" }));
     });
     for (const member of members) {
       const part = member.databaseBytesMax ? member.databaseBytes / member.databaseBytesMax : 0;
@@ -141,8 +141,8 @@ export function open(main, about) {
 
   main.append(element("div", { className: "page" },
     element("h1", {}, "Members"), alarms, list, plots,
-    element("h2", {}, "Snapshot"),
-    element("p", {}, "A snapshot contains all keys with their history, and all users and leases. ", command("martletctl snapshot restore"), " creates a new cluster from it. ",
+    element("h2", { className: "needs-root" }, "Snapshot"),
+    element("p", { className: "needs-root" }, "A snapshot contains all keys with their history, and all users and leases. ", command("martletctl snapshot restore"), " creates a new cluster from it. ",
       button("Download a snapshot", download, { id: "snapshot" }))));
   load();
 

@@ -3,7 +3,7 @@
 
 import { button, count, countOf, element, size } from "./elements.js";
 import { call, lines } from "./server.js";
-import { endOfPrefix, plainText, shortened, toAddress } from "./text.js";
+import { plainText, shortened, toAddress } from "./text.js";
 
 /** Sizes of levels with more keys than this are only added up when somebody asks. */
 const countedByItself = 20_000;
@@ -40,7 +40,6 @@ export class Tree {
       level = known ?? await call("level", { prefix: btoa(folder.prefix), start }, this.stopping.signal);
     } catch (error) {
       if (error.name === "AbortError") return;
-      if (error.status === 403 && folder === this.root && await this.offerPermitted()) return;
       folder.group.append(element("p", { className: "quiet failure" }, error.message, " ",
         button("Retry", (event) => {
           event.target.parentElement.remove();
@@ -49,6 +48,9 @@ export class Tree {
       return;
     }
     folder.revision = level.revision;
+    if (level.isPartial && folder === this.root && start === null) {
+      folder.group.append(element("p", { className: "quiet" }, "Only the keys that the console's user ", element("a", { href: "#/users/" }, "may read"), " are shown."));
+    }
     const rows = level.entries.map((entry, index) =>
       this.row(folder, entry, [level.entries[index - 1], level.entries[index + 1]].filter(Boolean).map(({ name }) => atob(name))));
     folder.group.append(...rows.map((row) => row.element));
@@ -59,19 +61,6 @@ export class Tree {
     else this.estimate(folder, rows);
     // A folder that is alone is in the way.
     if (level.inner) await this.open(rows[0], level.inner);
-  }
-
-  /** For a user who may not read everything: shows what the user may read. Returns whether there is anything. */
-  async offerPermitted() {
-    const { roles } = await call("users", {}, this.stopping.signal).catch(() => ({ roles: [] }));
-    const ranges = roles.flatMap(({ permissions }) => permissions).filter(({ canRead }) => canRead)
-      .map(({ key, end }) => ({ key: atob(key), end: atob(end) }))
-      .filter(({ key, end }) => !end || end === endOfPrefix(key));
-    if (!ranges.length) return false;
-    const rows = ranges.map(({ key, end }) => this.row(this.root, { name: btoa(key), isFolder: Boolean(end), count: null, hasLease: false }));
-    this.element.append(element("p", { className: "quiet" }, "The console's user has read access to:"), ...rows.map((row) => row.element));
-    rows[0].link.setAttribute("tabindex", "0");
-    return true;
   }
 
   offerMore(folder, level) {

@@ -310,7 +310,7 @@ export class KeyView {
       },
     });
     this.element.replaceChildren(element("h1", {}, "New key"),
-      element("p", { className: "fields" }, element("label", {}, "Name ", name), element("label", {}, "TTL in seconds ", ttl)),
+      element("p", { className: "fields", onkeydown: this.editor.shortcuts }, element("label", {}, "Name ", name), element("label", {}, "TTL in seconds ", ttl)),
       this.editor.element);
     name.focus();
   }

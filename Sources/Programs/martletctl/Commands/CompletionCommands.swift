@@ -3,6 +3,7 @@ import MartletCredentials
 import MartletFlags
 import MartletKeyTools
 import MartletProto
+import MartletProto
 
 /// `completion ...`: prints scripts for shells, and answers the requests of these scripts.
 enum CompletionCommands {
@@ -95,8 +96,10 @@ enum CompletionCommands {
   private static func keys(beginningWith prefix: String, _ invocation: Invocation) async -> [String]
   {
     var names: [String] = []
-    try? await invocation.withConnection { connection in
-      for try await entry in TreeLevel(connection, below: RawText.bytes(prefix)) {
+    let start: [UInt8] = RawText.bytes(prefix)
+    try? await invocation.withConnection { whole in
+      let connection = try await whole.narrowed(to: invocation.userName, in: .prefix(start))
+      for try await entry in TreeLevel(connection, below: start) {
         // The output has a line for each name, with a tab after it. With a leading dash, a key would become a flag.
         if KeyText.isPlain(entry.name), entry.name.first != UInt8(ascii: "-") {
           names.append(RawText.text(entry.name))

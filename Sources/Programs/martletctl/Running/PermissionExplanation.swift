@@ -1,8 +1,10 @@
 import MartletBase
 import MartletClient
 import MartletFlags
+import MartletJSON
 import MartletKeyTools
 import MartletProto
+import MartletTLS
 
 extension Invocation {
   /// Runs `body` with a client, as `withConnection`, which waits for the user's rate limit. When the user lacks a permission, the error also says
@@ -17,22 +19,45 @@ extension Invocation {
     }
   }
 
+  /// As `withKeys`, for a command that only shows the keys of a range. If the user may read only some of them, the
+  /// connection omits the others, and a remark says so.
+  func withReadableKeys(
+    in range: Etcdserverpb.RangeRequest,
+    _ body: (Connection) async throws -> Void
+  ) async throws {
+    try await withKeys { whole in
+      let connection: Connection = try await whole.narrowed(to: userName, in: range)
+      try await body(connection)
+      remarkOnOmittedKeys(in: range, connection)
+    }
+  }
+
+  func remarkOnOmittedKeys(in range: Etcdserverpb.RangeRequest, _ connection: Connection) {
+    guard connection.readable?.cover(range) == false else { return }
+    Streams.warn("(keys that \(userName) may not read are omitted)")
+  }
+
+  /// The user that the token, `--user` or the certificate names; empty if there is none.
+  var userName: String {
+    struct Claims: Decodable { let username: String }
+    let token: String = flags["auth-jwt-token"]
+    guard token.isEmpty else {
+      let payload = token.split(separator: ".").dropFirst().first.flatMap { Base64.decode($0.utf8) }
+      return (try? JSONDocument.decode(Claims.self, from: payload ?? []))?.username ?? ""
+    }
+    let user: String = flags["user"]
+    guard !user.isEmpty else { return OwnCredentials(self).certificate?.commonName ?? "" }
+    return flags["password"].isEmpty ? String(user.prefix { $0 != ":" }) : user
+  }
+
   private func explained(_ error: any Error, _ connection: Connection) async -> any Error {
     let failure = Failure(any: error)
     guard failure.isPermissionDenied else { return error }
-    let user = flags["user"].prefix { $0 != ":" }
-    guard !user.isEmpty, let permissions = try? await connection.permissions(of: String(user))
-    else { return error }
-    return failure.adding(PermissionText.sentence(String(user), permissions))
-  }
-}
-
-extension Connection {
-  /// The permissions of all roles that the user has. Users may ask this about themselves.
-  func permissions(of user: String) async throws(ClientError) -> [Authpb.Permission] {
-    var permissions: [Authpb.Permission] = []
-    for name in try await client.auth.roles(of: user) { permissions += try await role(name).perm }
-    return permissions
+    let user: String = userName
+    guard !user.isEmpty, let permissions = try? await connection.permissions(of: user) else {
+      return error
+    }
+    return failure.adding(PermissionText.sentence(user, permissions))
   }
 }
 

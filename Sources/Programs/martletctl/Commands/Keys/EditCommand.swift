@@ -1,4 +1,5 @@
 import MartletClient
+import MartletFlags
 import MartletKeyTools
 import MartletProto
 
@@ -10,6 +11,15 @@ enum EditCommand {
       path: ["edit"],
       usage: "<key>",
       summary: "Edit a value in $EDITOR and save it unless the key was modified concurrently",
+      flags: [
+        Flag(
+          "yes",
+          short: "y",
+          .bool,
+          "",
+          "Save a value that is no longer valid JSON or YAML without asking"
+        )
+      ],
       formats: .unchecked,
       keyArguments: 0..<1,
       run: run
@@ -32,7 +42,7 @@ enum EditCommand {
       }
       let draft = try Draft(of: old, named: key)
       do {
-        let new = Self.value(try await draft.edited(), editedFrom: old)
+        let new = try await edit(draft, of: old, asks: !invocation.flags.bool("yes"))
         if new == old, pair != nil || new.isEmpty {
           Streams.print("unchanged")
         } else {
@@ -49,6 +59,21 @@ enum EditCommand {
         throw failure
       }
       draft.remove()
+    }
+  }
+
+  /// Returns the new value. If it breaks a JSON or YAML document, the user can save it, edit it again or give up.
+  private static func edit(_ draft: Draft, of old: [UInt8], asks: Bool) async throws -> [UInt8] {
+    while true {
+      let new: [UInt8] = value(try await draft.edited(), editedFrom: old)
+      guard asks, let defect = ValueSyntax.objection(to: new, replacing: old) else { return new }
+      Streams.warn(defect)
+      guard let refusal = await Confirmation.objection("Save it anyway?", to: "saving") else {
+        return new
+      }
+      guard await Confirmation.objection("Edit it again?", to: "editing") == nil else {
+        throw Failure(.invalidInput, "nothing was written: \(refusal)")
+      }
     }
   }
 

@@ -77,10 +77,13 @@ enum GetCommand {
     }
     let decoder = try decoder(invocation)
     if flags.bool("tree") {
-      return try await invocation.withKeys { connection in
+      func show(_ connection: Connection) async throws {
         try await setRevision(connection)
         try await printTree(request, connection, invocation)
       }
+      // Only the server can sort a range.
+      guard request.sortOrder == .none else { return try await invocation.withKeys(show) }
+      return try await invocation.withReadableKeys(in: request, show)
     }
     try await invocation.withConnection { connection in
       try await setRevision(connection)

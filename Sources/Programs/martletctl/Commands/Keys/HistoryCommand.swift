@@ -38,7 +38,8 @@ enum HistoryCommand {
     let isLong =
       flags.isSet("long") ? flags.bool("long") : flags.bool("prefix") || Streams.isTerminal(1)
     let decoder = try DecodeFlags.onTerminal.decoder(for: invocation)
-    try await invocation.withKeys { connection in
+    let range: Etcdserverpb.RangeRequest = flags.bool("prefix") ? .prefix(key) : .init(key: key)
+    try await invocation.withReadableKeys(in: range) { connection in
       let first = try await firstRevision(at: point, connection)
       var oldest: Int64 = 0
       try await ListPrinter.print(invocation.format) { list in

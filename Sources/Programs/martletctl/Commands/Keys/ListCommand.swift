@@ -23,7 +23,9 @@ enum ListCommand {
     let isDirectory = name.isEmpty || name.last == slash
     let printer = invocation.printer
     let point = try HistoryPointFlags.reading.point(in: invocation.flags)
-    try await invocation.withKeys { connection in
+    try await invocation.withKeys { whole in
+      // The name may be that of a key.
+      let connection = try await whole.narrowed(to: invocation.userName, in: .prefix(name))
       var level = TreeLevel(connection, below: isDirectory ? name : name + [slash])
       level.revision = try await point.revision(connection)
       try await ListPrinter.print(invocation.format) { list in
@@ -47,6 +49,7 @@ enum ListCommand {
           )
         }
       }
+      invocation.remarkOnOmittedKeys(in: .prefix(level.prefix), connection)
     }
   }
 }

@@ -42,7 +42,7 @@ enum SearchCommand {
     let decoder = try DecodeFlags.onRequest.decoder(for: invocation)
     let isBarWanted = invocation.showsProgress && !Streams.isTerminal(1)
     var found = 0
-    try await invocation.withKeys { connection in
+    try await invocation.withReadableKeys(in: request) { connection in
       request.revision = try await point.revision(connection)
       let pages = KeyPages<Etcdserverpb.RangeResponse>(connection, request)
       try await LongWork.run("searching", isWanted: isBarWanted) { work in

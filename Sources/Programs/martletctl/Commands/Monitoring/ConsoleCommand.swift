@@ -3,7 +3,6 @@ import MartletConsole
 import MartletFlags
 import MartletKeyTools
 import MartletRPCServer
-import MartletTLS
 import MartletThreads
 
 /// `console`: serves a page for the browser.
@@ -37,9 +36,7 @@ enum ConsoleCommand {
       let server = try ConsoleServer(
         connection,
         direct: direct,
-        user: invocation.flags["user"].isEmpty
-          ? OwnCredentials(invocation).certificate?.commonName ?? ""
-          : invocation.flags["user"].prefix { $0 != ":" }.description,
+        user: invocation.userName,
         isReadOnly: invocation.flags.bool("read-only"),
         decoder: decoder
       )

@@ -28,7 +28,7 @@ enum UsageCommand {
   private static func run(_ invocation: Invocation) async throws {
     let prefix = try invocation.optionalArgument("prefix")
     let flags = invocation.flags
-    try await invocation.withKeys { connection in
+    try await invocation.withReadableKeys(in: .prefix(prefix)) { connection in
       let usage = try await LongWork.run("reading", isWanted: invocation.showsProgress) { work in
         let level = try await TreeLevel(connection, below: prefix).fork()
         var usage = KeyUsage(
@@ -47,7 +47,8 @@ enum UsageCommand {
         try printJSON(usage, account)
       } else {
         printTable(usage, invocation.printer)
-        if let account { try await printHistory(account, usage, below: prefix, connection) }
+        guard let account, connection.readable == nil else { return }
+        try await printHistory(account, usage, below: prefix, connection)
       }
     }
   }
