@@ -414,8 +414,11 @@ def test_a_user_who_may_read_a_part(browser, tmp_path) -> None:
         console = stack.enter_context(Console(f"--endpoints={store.endpoints}", "--user=alice:secret", "--command-timeout=60s"))
         page = stack.enter_context(Page(browser))
         page.open(console.address)
-        page.see("The console's user has read access to:")
-        page.click(".row", "shop/")
+        page.see("Only the keys that the console's user may read are shown.")
+        page.type(".search input[type=search]", "e")
+        page.press("Enter")
+        page.see("1 key found")
+        page.press("Escape")
         page.click(".row", "name")
         page.see("Corner shop", ".detail")
         page.click("#edit")
@@ -423,6 +426,13 @@ def test_a_user_who_may_read_a_part(browser, tmp_path) -> None:
         page.click("#save")
         page.see("Permission denied", ".editor")
         assert store.ctl("get", "shop/name", "--print-value-only") == "Corner shop\n"
+        page.click("nav a", "Watch")
+        page.click("dialog button", "Leave")
+        page.see("Watching.")
+        store.ctl("put", "else", "hidden")
+        store.ctl("put", "shop/name", "seen")
+        page.see("seen", ".events")
+        page.see("1 change so far")
 
 
 def test_what_goes_while_somebody_looks_at_it(browser) -> None:

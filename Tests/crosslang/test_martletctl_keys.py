@@ -416,7 +416,7 @@ def test_without_permission_for_a_part(member, tmp_path) -> None:
     user = ["--user=u:p"]
     try:
         assert root("ls", "mine", *user) == "mine/a\nmine/b\n"
-        for words in (["ls"], ["export"], ["usage"], ["search", "x"], ["get", "--tree"], ["diff", "", "--rev=2"]):
+        for words in (["ls", "x"], ["export"], ["usage", "x"], ["search", "x", "x"], ["get", "--tree", "x"], ["diff", "x", "--rev=2"]):
             refusal = root.refused(*words, *user)
             assert "permission denied" in refusal, words
             assert 'u can read keys with prefix "mine/", the key "theirs/a"; u can write keys with' in refusal

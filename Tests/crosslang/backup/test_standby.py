@@ -363,6 +363,7 @@ def test_authentication_and_encryption(site):
                                        metadata=[("token", token)], timeout=60)
     assert value(standby, "app/a", "--user=app:word") == "plain-text-marker"
     fail(standby, "permission denied", "--user=app:word", "get", "other", "--consistency=s")
+    assert succeed(standby, "--user=app:word", "ls").stdout == "app/\n"
     fail(standby, "user name is empty", "get", "app/a", "--consistency=s")
     fail(standby, "permission denied", "--user=app:word", *PROMOTE)
     fail(standby, "require the role root", "--user=app:word", "standby", "status")

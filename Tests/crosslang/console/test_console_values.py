@@ -207,3 +207,22 @@ def test_only_a_writable_folder_offers_delete(page, tmp_path) -> None:
                 tab.run(f"location.hash = '#/keys/{folder}'")
                 tab.see(folder, ".detail h1")
                 tab.wait(check)
+
+
+def test_the_editor_asks_before_it_drops_a_change_or_breaks_a_document(store, console, page) -> None:
+    store("put", "app.yaml", "port: 80")
+    visit(page, console, "key/app.yaml")
+    page.click("#edit")
+    page.type("textarea", "port: [81")
+    page.press("Escape")
+    page.see("Leave without saving?", "dialog[open]")
+    page.click("dialog button", "Cancel")
+    page.click("#save")
+    page.see("The value was valid YAML, but the new one is not: line", "dialog[open]")
+    page.click("dialog button", "Cancel")
+    page.see("Nothing was saved.", ".editor")
+    assert store.all("app.yaml") == {"app.yaml": "port: 80"}
+    page.click("#save")
+    page.click("dialog button", "Save anyway")
+    page.see("Saved as revision")
+    assert store.all("app.yaml") == {"app.yaml": "port: [81"}

@@ -55,7 +55,7 @@ def test_the_backup_and_its_last_verification(cluster, page, target):
         return bool(verified) and f"target\n{backup['url']}" in text \
             and f"verified up to\nrevision {verified['revision']}, the state at {shown_time(verified['time'])}" in text
 
-    refresh_until(page, "restorable", "verified at", "not uploading", condition=agrees_with_status)
+    refresh_until(page, "restorable", "verified at", "earliest restore point\nrevision", "not uploading", condition=agrees_with_status)
     page.see("not included, so clients need new certificates", "#upload")
     assert sorted(row[1] for row in rows(page, "#targets")) == ["not uploading", "uploading"]
     check(page, "backup")
@@ -130,10 +130,13 @@ def test_limits_with_their_use(cluster, page):
 def test_a_user_without_the_root_role(browser, cluster, tmp_path):
     flags = issue(cluster, "app", tmp_path).flags
     with opened(browser, f"--endpoints={cluster.members[0].endpoint}", *flags, width=390, is_dark=True) as page:
-        page.see("The console's user has read access to:")
-        for title in ("Settings", "Limits", "Certificates"):
-            visit(page, title)
-            page.see(NOT_ROOT, ".unavailable")
+        page.see("Only the keys that the console's user may read are shown.")
+        tabs = "[...document.querySelectorAll('nav a')].filter((tab) => tab.checkVisibility()).map((tab) => tab.textContent).join()"
+        page.wait(f"{tabs} === 'Keys,Watch,Members,Leases,Users,Backup,Limits'")
+        page.click("nav a", "Members")
+        page.wait("document.querySelector('#snapshot')?.checkVisibility() === false")
+        page.run("location.hash = '#/certificates/'")
+        page.see(NOT_ROOT, ".unavailable")
         assert "alice" not in page.text()
         check(page, "certificates-not-root-phone")
         visit(page, "Backup")

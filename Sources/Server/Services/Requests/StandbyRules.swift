@@ -13,6 +13,8 @@ package enum StandbyRules {
     "/martletpb.Reports/ClusterReport", "/etcdserverpb.Lease/LeaseTimeToLive",
     "/etcdserverpb.Lease/LeaseLeases", "/martletpb.Limits/ListLimits", "/martletpb.Load/Top",
     "/martletpb.Load/Slow", "/martletpb.Permissions/Changes", "/martletpb.Settings/ListSettings",
+    "/etcdserverpb.Auth/UserGet", "/etcdserverpb.Auth/UserList", "/etcdserverpb.Auth/RoleGet",
+    "/etcdserverpb.Auth/RoleList",
   ]
   private static let services = ["/grpc.", "/martletpb.History/", "/martletpb.Standby/"]
 
