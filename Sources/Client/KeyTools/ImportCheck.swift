@@ -1,82 +1,78 @@
 import MartletClient
 import MartletProto
-import MartletRPC
 
 /// Finds out, without changing a key, whether the server would reject one of an import's writes for its size, a permission or the limit
 /// of a prefix.
 struct ImportCheck {
   private let connection: Connection
-  /// Nil until it is known.
-  private var access: Access?
-  /// The limits that are known, with their use after the writes so far.
-  private var uses: [Martletpb.LimitUse] = []
+  /// Nil until it is known. Root may write every key, and learns all limits at once.
+  private var isRoot: Bool?
+  /// The limits of the keys so far, with their use before the import and after these writes.
+  private var uses: [(initial: Martletpb.LimitUse, current: Martletpb.LimitUse)] = []
+  /// The first limit that one of several transactions would exceed.
+  private var exceeded: ExceededLimit?
   private var largest: Etcdserverpb.PutRequest?
-
-  private enum Access {
-    /// The user may write every key, and all limits are known.
-    case whole
-    case partial
-    /// The server has no limits, and does not tell whether the user is root.
-    case unknown
-  }
 
   init(_ connection: Connection) {
     self.connection = connection.waitingForRate
   }
 
-  /// The changes of one transaction. Throws `RejectedWrite`, `ExceededLimit` or `ClientError`.
+  /// The changes of one transaction. Throws `RejectedWrite` or `ClientError`.
   mutating func add(_ changes: [KeyImport.Change]) async throws {
     guard !changes.isEmpty else { return }
-    if access == nil { access = try await learnLimits(of: []) }
-    let keys: [[UInt8]] = changes.map(\.entry.key)
-    if access != .whole { try await probe(keys) }
-    if access == .partial { _ = try await learnLimits(of: keys) }
-    for index in uses.indices { try Self.count(changes, in: &uses[index]) }
-    for entry in changes.map(\.entry)
+    let keys: [[UInt8]] = changes.map(\.goal.key)
+    if isRoot == nil {
+      isRoot = try await connection.isRoot()
+      if isRoot == true { try await learnLimits(of: []) }
+    }
+    if isRoot == false {
+      try await probe(keys)
+      try await learnLimits(of: keys)
+    }
+    for index in uses.indices {
+      let before: Martletpb.LimitUse = uses[index].current
+      Self.count(changes, in: &uses[index].current)
+      exceeded = exceeded ?? ExceededLimit(from: before, to: uses[index].current)
+    }
+    for entry in changes.compactMap(\.goal.entry)
     where entry.key.count + entry.value.count > largest?.contentBytes ?? -1 {
       largest = .init(key: entry.key, value: entry.value)
     }
   }
 
-  /// Call it after the last change.
-  func finish() async throws {
+  /// Call it after the last change. With `isAtOnce`, all changes are one transaction, in which deletions make room for puts.
+  func finish(isAtOnce: Bool) async throws {
+    let together = uses.compactMap { ExceededLimit(from: $0.initial, to: $0.current) }
+    if let limit = isAtOnce ? together.first : exceeded { throw limit }
     if let largest { try await probe(puts: [largest]) }
   }
 
-  /// Without keys, it asks for all limits.
-  private mutating func learnLimits(of keys: [[UInt8]]) async throws(ClientError) -> Access {
+  /// Without keys, it asks for all limits. etcd has none.
+  private mutating func learnLimits(of keys: [[UInt8]]) async throws(ClientError) {
     do throws(ClientError) {
       let request = Martletpb.ListLimitsRequest(keys: keys)
       let response: Martletpb.ListLimitsResponse =
         try await connection.call("Limits/ListLimits", request, isRead: true)
+      let known = Set(uses.map(\.initial.limit?.name))
       for use in response.limits where use.limit?.subject == .prefix {
-        if !uses.contains(where: { $0.limit?.name == use.limit?.name }) { uses.append(use) }
+        if !known.contains(use.limit?.name) { uses.append((use, use)) }
       }
-      return .whole
     } catch {
-      if error.code == .permissionDenied { return .partial }
-      guard error.grpcStatus == Int(RPCCode.unimplemented.rawValue) else { throw error }
-      return .unknown
+      guard error.isUnimplemented || error.code == .permissionDenied else { throw error }
     }
   }
 
-  /// As at the server, a sum that does not grow may be above its limit.
-  private static func count(
-    _ changes: [KeyImport.Change],
-    in use: inout Martletpb.LimitUse
-  ) throws(ExceededLimit) {
-    guard let limit = use.limit else { return }
-    let before: Martletpb.LimitUse = use
-    for change in changes where change.entry.key.starts(with: limit.name) {
-      let oldBytes: Int = change.old.map { $0.key.count + $0.value.count } ?? 0
-      use.bytes += Int64(change.entry.key.count + change.entry.value.count - oldBytes)
-      if change.old == nil { use.keys += 1 }
-    }
-    if limit.keys > 0, use.keys > max(limit.keys, before.keys) {
-      throw ExceededLimit(prefix: limit.name, most: limit.keys, unit: "key")
-    }
-    if limit.bytes > 0, use.bytes > max(limit.bytes, before.bytes) {
-      throw ExceededLimit(prefix: limit.name, most: limit.bytes, unit: "byte")
+  private static func count(_ changes: [KeyImport.Change], in use: inout Martletpb.LimitUse) {
+    guard let prefix = use.limit?.name else { return }
+    for change in changes where change.goal.key.starts(with: prefix) {
+      if let old = change.old {
+        use.bytes -= Int64(old.key.count + old.value.count)
+        use.keys -= 1
+      }
+      if let new = change.goal.entry {
+        use.bytes += Int64(new.key.count + new.value.count)
+        use.keys += 1
+      }
     }
   }
 
@@ -112,6 +108,21 @@ struct ExceededLimit: Error, CustomStringConvertible {
   let prefix: [UInt8]
   let most: Int64
   let unit: String
+
+  /// Nil if the server accepts this change of the use. A sum that does not grow may be above its limit.
+  init?(from before: Martletpb.LimitUse, to after: Martletpb.LimitUse) {
+    guard let limit = after.limit else { return nil }
+    prefix = limit.name
+    if limit.keys > 0, after.keys > max(limit.keys, before.keys) {
+      most = limit.keys
+      unit = "key"
+    } else if limit.bytes > 0, after.bytes > max(limit.bytes, before.bytes) {
+      most = limit.bytes
+      unit = "byte"
+    } else {
+      return nil
+    }
+  }
 
   var description: String {
     "limit exceeded: the prefix \(KeyText.quoted(prefix)) allows \(most) \(unit)\(most == 1 ? "" : "s")"

@@ -1,4 +1,5 @@
 import Glibc
+package import MartletFiles
 
 /// A file of keys or a search pattern cannot be used.
 package struct InputError: Error, CustomStringConvertible {
@@ -20,5 +21,15 @@ package struct InputError: Error, CustomStringConvertible {
   /// `reason` is a message of the C library, by default that for `errno`. It is worded as in Go.
   init(_ kind: Kind, failed action: String, reason: String = String(cString: strerror(errno))) {
     self.init(kind, "\(action): \(reason.prefix(1).lowercased())\(reason.dropFirst())")
+  }
+}
+
+extension InputError: FileErrorWrapper {
+  package init(_ error: FileError) {
+    self.init(
+      .inputOutput,
+      failed: "\(error.operation.rawValue) \(error.path)",
+      reason: error.reason
+    )
   }
 }

@@ -162,6 +162,14 @@ extension Etcdserverpb.Compare {
     return compare
   }
 
+  /// Holds if the key has no lease, or does not exist.
+  static func hasNoLease(_ key: [UInt8]) -> Etcdserverpb.Compare {
+    var compare = isUnchanged(key, 0)
+    compare.target = .lease
+    compare.targetUnion = .lease(0)
+    return compare
+  }
+
   /// Holds if the key exists.
   static func exists(_ key: [UInt8]) -> Etcdserverpb.Compare {
     var compare = isUnchanged(key, 0)

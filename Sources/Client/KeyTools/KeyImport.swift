@@ -1,18 +1,46 @@
 import MartletClient
 package import MartletProto
 
-/// Sets keys to the values of a file, and leaves alone those that have them already.
+/// Sets keys to the values of a source, leaves alone those that have them already, and deletes those that it lacks.
 ///
-/// An existing key keeps its lease, or stays without one, unless the file asks for another TTL. A dry run also finds the writes that the
-/// server would reject, and precedes every import.
+/// An existing key keeps its lease, or stays without one, unless the file asks for another TTL. A key with a lease is never
+/// deleted. A rehearsal finds the writes that the server would reject, and precedes every import.
 package struct KeyImport {
+  package enum Mode: Sendable {
+    /// Only finds the differences.
+    case comparing
+    case rehearsing
+    case writing
+  }
+
+  /// The state that a key must reach.
+  package enum Goal: Sendable {
+    case put(KeyEntry)
+    case delete([UInt8])
+
+    package var key: [UInt8] {
+      switch self {
+      case .put(let entry): entry.key
+      case .delete(let key): key
+      }
+    }
+
+    /// Nil for a deletion.
+    package var entry: KeyEntry? {
+      if case .put(let entry) = self { entry } else { nil }
+    }
+  }
+
   package struct Counts: Sendable, Equatable {
     package var new = 0
     package var changed = 0
+    package var deleted = 0
     package var same = 0
     /// Keys that are not created because they belonged to a lease, whose owner no longer has them.
     package var expired = 0
-    package var all: Int { new + changed + same + expired }
+    /// Keys that are not deleted because they have a lease.
+    package var spared = 0
+    package var differing: Int { new + changed + deleted }
   }
 
   /// The effect of the import on one key.
@@ -25,95 +53,114 @@ package struct KeyImport {
       case expired
     }
 
-    package let entry: KeyEntry
+    package let goal: Goal
     package let old: Mvccpb.KeyValue?
     package let lifetime: Lifetime
   }
 
   let connection: Connection
-  /// Nil unless this is a dry run.
-  private var check: ImportCheck?
+  private let mode: Mode
+  private var check: ImportCheck
   /// Whether missing keys that were exported with a lease get a new one.
   private let renewsLeases: Bool
   package private(set) var counts = Counts()
-  /// The entries that a dry run has found to differ; nil if one transaction cannot hold them.
-  private var fewEntries: [KeyEntry]? = []
+  /// The goals that a rehearsal has found unmet; nil if one transaction cannot hold them.
+  private var fewGoals: [Goal]? = []
   private var writer: StepWriter
   private var presentLeases: LeaseLookup
   /// The new leases, by the names that the file has for them.
   private var leases: [String: Int64] = [:]
 
   /// How many keys are compared and written together.
-  package static let batchKeys: Int = StepWriter.defaultOperationsMax
-  package static let batchBytes: Int = StepWriter.bytesMax
+  static let batchKeys: Int = StepWriter.defaultOperationsMax
+  static let batchBytes: Int = StepWriter.bytesMax
 
-  package init(_ connection: Connection, _ options: ImportOptions, isDryRun: Bool) {
+  package init(_ connection: Connection, _ options: ImportOptions, mode: Mode) {
     self.connection = connection
-    check = isDryRun ? ImportCheck(connection) : nil
+    self.mode = mode
+    check = ImportCheck(connection)
     renewsLeases = options.leased == .renew
     writer = StepWriter(connection, keepsTogether: true)
     presentLeases = LeaseLookup(connection)
   }
 
-  /// Ends a dry run. Throws `RejectedWrite` or `ClientError`.
-  package func finishCheck() async throws { try await check?.finish() }
+  /// Ends a rehearsal. Throws `RejectedWrite`, `ExceededLimit` or `ClientError`.
+  package func finishCheck() async throws { try await check.finish(isAtOnce: fewGoals != nil) }
 
-  /// Writes all changes of a dry run in one transaction. Returns false, and does nothing, if they are too many for that.
-  package mutating func writeAtOnce(after dryRun: KeyImport) async throws -> Bool {
-    guard let entries = dryRun.fewEntries else { return false }
-    counts = Counts(same: dryRun.counts.same, expired: dryRun.counts.expired)
-    try await add(entries) { _ in }
+  /// Writes all changes of a rehearsal in one transaction. Returns false, and does nothing, if they are too many for that.
+  package mutating func writeAtOnce(after rehearsal: KeyImport) async throws -> Bool {
+    guard let goals = rehearsal.fewGoals else { return false }
+    let found: Counts = rehearsal.counts
+    counts = Counts(same: found.same, expired: found.expired, spared: found.spared)
+    try await add(goals) { _ in }
     return true
   }
 
-  /// How many keys were written.
+  /// How many keys were written or deleted.
   package var writtenCount: Int { writer.doneCount }
 
-  /// Writes the entries, and then calls `report` for each key that differed from its entry. Throws what
+  /// Reaches the goals, and then calls `report` for each key that differed from its goal. Throws what
   /// `StepWriter.write` or `ImportCheck.add` throws, and `StepWriter.Contention`.
-  package mutating func add(_ entries: [KeyEntry], report: (Change) throws -> Void) async throws {
-    var rest = entries
+  package mutating func add(_ goals: [Goal], report: (Change) throws -> Void) async throws {
+    var rest: [Goal] = goals
     for _ in 0..<StepWriter.attemptsMax {
-      let changes = try await changes(rest)
-      counts.same += rest.count - changes.count
+      let changes: [Change] = try await changes(rest)
       let writes: [Change] = changes.filter { $0.lifetime != .expired }
-      let unmet: Set<[UInt8]> = check == nil ? try await write(writes) : try await rehearse(writes)
+      if mode == .rehearsing { try await rehearse(writes) }
+      let unmet: Set<[UInt8]> = mode == .writing ? try await write(writes) : []
       rest = []
       for change in changes {
-        guard !unmet.contains(change.entry.key) else {
-          // Another client has created or deleted the key, or the new lease has expired.
-          rest.append(change.entry)
+        guard !unmet.contains(change.goal.key) else {
+          // Another client has created, deleted or leased the key, or the new lease has expired.
+          rest.append(change.goal)
           continue
         }
-        if change.lifetime == .expired {
-          counts.expired += 1
-        } else if change.old == nil {
-          counts.new += 1
-        } else {
-          counts.changed += 1
-        }
+        count(change)
         try report(change)
       }
       if rest.isEmpty { return }
-      try await forgetExpiredLeases(of: rest)
+      try await forgetExpiredLeases(of: rest.compactMap(\.entry))
     }
     throw StepWriter.Contention(key: rest[0].key)
   }
 
-  private mutating func changes(_ entries: [KeyEntry]) async throws -> [Change] {
+  private mutating func count(_ change: Change) {
+    switch change.goal {
+    case .delete: counts.deleted += 1
+    case .put where change.lifetime == .expired: counts.expired += 1
+    case .put where change.old == nil: counts.new += 1
+    case .put: counts.changed += 1
+    }
+  }
+
+  /// Counts the keys that need no change, and returns the others.
+  private mutating func changes(_ goals: [Goal]) async throws -> [Change] {
     let present: [Mvccpb.KeyValue?]
     do throws(ClientError) {
-      present = try await connection.values(of: entries.map(\.key))
+      present = try await connection.values(of: goals.map(\.key))
     } catch {
       // This names the key, unless the user may write it.
-      if error.code == .permissionDenied { try await check?.probe(entries.map(\.key)) }
+      if error.code == .permissionDenied, mode == .rehearsing {
+        try await check.probe(goals.map(\.key))
+      }
       throw error
     }
     var changes: [Change] = []
-    for (entry, old) in zip(entries, present) {
+    for (goal, old) in zip(goals, present) {
+      guard let entry = goal.entry else {
+        if old?.lease == 0 {
+          changes.append(Change(goal: goal, old: old, lifetime: .unchanged))
+        } else if old != nil {
+          counts.spared += 1
+        }
+        continue
+      }
       let lifetime = try await lifetime(of: entry, over: old)
-      guard old?.value != entry.value || lifetime != .unchanged else { continue }
-      changes.append(Change(entry: entry, old: old, lifetime: lifetime))
+      if old?.value == entry.value, lifetime == .unchanged {
+        counts.same += 1
+      } else {
+        changes.append(Change(goal: goal, old: old, lifetime: lifetime))
+      }
     }
     return changes
   }
@@ -138,24 +185,27 @@ package struct KeyImport {
     return status.ttl == .seconds(ttl) ? .unchanged : .newLease(seconds: ttl)
   }
 
-  private mutating func rehearse(_ changes: [Change]) async throws -> Set<[UInt8]> {
-    try await check?.add(changes)
-    guard let entries = fewEntries.map({ $0 + changes.map(\.entry) }) else { return [] }
-    let bytes: Int = entries.reduce(0) { $0 + $1.key.count + $1.value.count }
-    fewEntries = entries.count <= Self.batchKeys && bytes <= Self.batchBytes ? entries : nil
-    return []
+  private mutating func rehearse(_ changes: [Change]) async throws {
+    try await check.add(changes)
+    guard let goals = fewGoals.map({ $0 + changes.map(\.goal) }) else { return }
+    let bytes: Int = goals.reduce(0) { $0 + $1.key.count + ($1.entry?.value.count ?? 0) }
+    fewGoals = goals.count <= Self.batchKeys && bytes <= Self.batchBytes ? goals : nil
   }
 
   /// Returns the keys that were not written because their conditions failed.
   private mutating func write(_ changes: [Change]) async throws -> Set<[UInt8]> {
     var steps: [StepWriter.Step] = []
     for change in changes {
-      let key = change.entry.key
-      var request = Etcdserverpb.PutRequest(key: key, value: change.entry.value)
+      let key = change.goal.key
+      guard let entry = change.goal.entry else {
+        steps.append(.init(key: key, conditions: [.hasNoLease(key)], operations: [.delete(key)]))
+        continue
+      }
+      var request = Etcdserverpb.PutRequest(key: key, value: entry.value)
       if change.lifetime == .unchanged {
         request.ignoreLease = change.old != nil
       } else {
-        request.lease = try await lease(of: change.entry)
+        request.lease = try await lease(of: entry)
       }
       let condition: Etcdserverpb.Compare = change.old == nil ? .isUnchanged(key, 0) : .exists(key)
       steps.append(StepWriter.Step(key: key, conditions: [condition], operations: [.put(request)]))

@@ -19,7 +19,8 @@ import Testing
   }
 
   @Test(arguments: [
-    ("12", "twelve"), ("hello", "a: b: c"), ("", "{"), ("{broken", "{still"), ("{}", "\u{FEFF}[1]\r\n"),
+    ("12", "twelve"), ("hello", "a: b: c"), ("", "{"), ("{broken", "{still"),
+    ("{}", "\u{FEFF}[1]\r\n"),
     ("{a: 1}", "b: 2"), ("a: 1", "a: 1\r\n---\r\nb: 2"), ("Note: hello", "hello"),
   ])
   func otherEditsPass(old: String, new: String) {

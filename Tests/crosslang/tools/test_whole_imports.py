@@ -58,3 +58,18 @@ def test_an_import_that_does_not_grow_a_full_prefix_passes(root):
     for value in "12":
         root("import", USER, stdin=json.dumps({f"team/small/{number}": value * 320 for number in range(3)}))
     root("del", "--prefix", "team/small/", USER)
+
+
+def test_pruning_makes_room_in_a_full_prefix(root):
+    for names in ("abc", "abd"):
+        root("import", USER, "--key-prefix=team/few/", "--prune", stdin=json.dumps(dict.fromkeys(names, "v")))
+    assert root("ls", "team/few", USER).split() == ["team/few/a", "team/few/b", "team/few/d"]
+    root("del", "--prefix", "team/few/", USER)
+
+
+def test_a_check_needs_only_read_permission_and_a_denied_deletion_prevents_all(root):
+    root("put", "theirs/old", "v", "--user=root:root")
+    words = ["import", USER, "--key-prefix=theirs/", "--prune"]
+    assert root.run(*words, "--check", stdin="new: v").returncode == 7
+    root("put", "theirs/new", "v", "--user=root:root")
+    assert '"theirs/old": etcdserver: permission denied' in root.refused(*words, stdin="new: v")

@@ -32,14 +32,13 @@ package struct EntryReader {
   package init(_ file: TextFile, _ options: ImportOptions) throws {
     self.file = file
     self.options = options
+    let isJSON: Bool = try Self.isJSON(file)
     // The reading itself reports a syntax error, with its line.
-    layout = options.layout ?? (try? Self.foreignLayout(of: Self.events(of: file)))
-    events = try Self.events(of: file)
+    layout = options.layout ?? (try? Self.foreignLayout(of: Self.events(of: file, isJSON: isJSON)))
+    events = try Self.events(of: file, isJSON: isJSON)
   }
 
-  private static func events(of file: TextFile) throws -> any TextEventReader {
-    try file.rewind()
-    let isJSON = try isJSON(file)
+  private static func events(of file: TextFile, isJSON: Bool) throws -> any TextEventReader {
     try file.rewind()
     return isJSON
       ? JSONStreamReader(stringBytesMax: KeyEntry.valueBytesMax, input: file.next)
@@ -72,14 +71,31 @@ package struct EntryReader {
     return nil
   }
 
-  /// Whether the first character is a bracket. YAML that begins so is JSON, but for rare exceptions.
+  /// A text that begins with a bracket is JSON, unless it is invalid as such and meant as YAML: its file is named so, or
+  /// its first word has no double quotes. Other invalid JSON stays an error, because YAML might accept and misread it.
   private static func isJSON(_ file: TextFile) throws -> Bool {
-    while true {
-      let piece = try file.next()
+    try file.rewind()
+    var start: [UInt8] = []
+    while start.isEmpty {
+      let piece: [UInt8] = try file.next()
       if piece.isEmpty { return true }
-      if let first = piece.first(where: { $0 > 0x20 }) {
-        return first == UInt8(ascii: "[") || first == UInt8(ascii: "{")
+      start = Array(piece.drop { $0 <= 0x20 })
+    }
+    guard "[{".utf8.contains(start[0]) else { return false }
+    let word: ArraySlice<UInt8> = start.drop { $0 <= 0x20 || "[{".utf8.contains($0) }
+    let isJSONLike: Bool =
+      ["\"", "]", "}", "//", "/*", "\u{201C}", "\u{201D}", "\u{201E}"].contains {
+        word.starts(with: $0.utf8)
       }
+    guard !isJSONLike || file.name.hasSuffix(".yaml") || file.name.hasSuffix(".yml") else {
+      return true
+    }
+    let events: any TextEventReader = try events(of: file, isJSON: true)
+    do {
+      while try events.next() != nil {}
+      return true
+    } catch is JSONSyntaxError {
+      return false
     }
   }
 

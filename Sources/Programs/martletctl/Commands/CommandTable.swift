@@ -13,7 +13,8 @@ enum CommandTable {
     + UserCommands.all + RoleCommands.all + AuthCommands.all + LockCommand.all + ElectCommand.all
     + CheckCommands.all + MirrorCommand.all + TopCommand.all + ConsoleCommand.all
     + CompletionCommands.all + ListCommand.all + HistoryCommand.all + EditCommand.all
-    + DiffCommand.all + SearchCommand.all + UsageCommand.all + CopyCommands.all + FileCommands.all
+    + DiffCommand.all + SearchCommand.all + UsageCommand.all + CopyCommands.all
+    + ExportCommand.all + ImportCommand.all
     + ScrubCommand.all + StatusCommand.all + BundleCommand.all + UndoCommand.all
     + StandbyCommands.all
     + LimitCommands.all + SettingCommands.all

@@ -3,7 +3,6 @@ import MartletCredentials
 import MartletFlags
 import MartletKeyTools
 import MartletProto
-import MartletProto
 
 /// `completion ...`: prints scripts for shells, and answers the requests of these scripts.
 enum CompletionCommands {

@@ -6,7 +6,7 @@ import MartletProto
 /// The lines of `import --dry-run`, which also show the effect on a key's lifetime.
 extension ChangeText {
   func lines(_ change: KeyImport.Change) -> [UInt8] {
-    let key = printer.line(change.entry.key)
+    let key = printer.line(change.goal.key)
     let lease = change.oldLease
     let note: String?
     switch change.lifetime {
@@ -16,16 +16,16 @@ extension ChangeText {
       note = "gets a new lease of \(seconds) s" + (lease.map { " in place of lease \($0)" } ?? "")
     }
     let values =
-      change.old?.value == change.entry.value
+      change.old?.value == change.new?.value
       ? Array("~ ".utf8) + key : lines(old: change.old, new: change.new)
     return values + (note.map { Array("\n  (\($0))".utf8) } ?? [])
   }
 
   static func json(_ change: KeyImport.Change) -> JSONValue {
     let isSkipped = change.lifetime == .expired
-    var fields: [(name: String, value: JSONValue)] = [("key", .bytes(change.entry.key))]
+    var fields: [(name: String, value: JSONValue)] = [("key", .bytes(change.goal.key))]
     if let old = change.old { fields.append(("old", .bytes(old.value))) }
-    if !isSkipped { fields.append(("new", .bytes(change.entry.value))) }
+    if !isSkipped, let new = change.new { fields.append(("new", .bytes(new.value))) }
     if let lease = change.oldLease { fields.append(("old_lease", .string(lease))) }
     switch change.lifetime {
     case .expired: fields.append(("skipped", .string("it had a lease")))
@@ -37,7 +37,10 @@ extension ChangeText {
 }
 
 extension KeyImport.Change {
-  fileprivate var new: Mvccpb.KeyValue { Mvccpb.KeyValue(key: entry.key, value: entry.value) }
+  /// Nil for a deletion.
+  fileprivate var new: Mvccpb.KeyValue? {
+    goal.entry.map { Mvccpb.KeyValue(key: $0.key, value: $0.value) }
+  }
 
   /// The ID of the key's current lease in hexadecimal; nil when it has none.
   fileprivate var oldLease: String? {

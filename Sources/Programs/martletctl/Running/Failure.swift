@@ -10,6 +10,8 @@ enum ExitCode: Int32 {
   case badFeature = 4
   case interrupted = 5
   case inputOutput = 6
+  /// Not in etcdctl: a check has found that the cluster differs from a file.
+  case drift = 7
   case badArguments = 128
 }
 
