@@ -67,6 +67,9 @@ extension Registrar {
     if let invitation = request.invite {
       return .init(invite: try await invite(invitation, by: actor))
     }
+    if let renewal = request.renewal {
+      return .init(renewal: try await renewCertificate(renewal, of: actor))
+    }
     return .init(certificate: try await issueCertificate(request.certificate ?? .init(), by: actor))
   }
 }

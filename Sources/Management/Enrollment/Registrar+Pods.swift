@@ -36,9 +36,8 @@ extension Registrar {
     except serials: [String?]
   ) async throws {
     for record in table.certificates where record.user == "root" && record.revoked == 0 {
-      guard names.contains(record.issuer?.member ?? ""), !serials.contains(record.serial) else {
-        continue
-      }
+      let isSpared: Bool = serials.contains { $0.map(record.includes) == true }
+      guard names.contains(record.issuer?.member ?? ""), !isSpared else { continue }
       _ = try await revoke(.init(serial: record.serial), by: ownActor)
     }
   }

@@ -47,7 +47,7 @@ extension Registrar {
     }
     var response = after.revocations(since: before, user: request.user, member.status.memberList)
     response.header = member.memberHeader
-    response.includesCaller = response.certificates.contains { $0.serial == actor.serial }
+    response.includesCaller = response.certificates.contains { $0.includes(actor.serial) }
     if !request.dryRun {
       member.logger.notice(
         "revoked credentials",
@@ -111,7 +111,9 @@ extension Registrar {
         "a serial number has at least \(Self.serialDigitsMin) hexadecimal digits"
       )
     }
-    let matches = log.table.certificates.filter { $0.serial.hasPrefix(digits) }
+    let matches = log.table.certificates.filter {
+      $0.serial.hasPrefix(digits) || $0.includes(digits)
+    }
     guard matches.count <= 1 else {
       throw .invalidArgument("several serial numbers begin with these digits")
     }
@@ -170,14 +172,16 @@ extension Martletpb.CredentialTable {
     let now = Registrar.now
     let earlier = Set(before.certificates.filter { $0.revoked != 0 }.map(\.serial))
     let revoked = certificates.filter { $0.revoked != 0 && !earlier.contains($0.serial) }
-    var serials = Set(revoked.map(\.serial))
+    var families = Set(revoked.map { CertificateSerial($0.serial).family })
     func isMeant(_ actor: Martletpb.Actor?) -> Bool {
-      actor.map { serials.contains($0.serial) || !user.isEmpty && $0.user == user } == true
+      actor.map {
+        families.contains(CertificateSerial($0.serial).family) || !user.isEmpty && $0.user == user
+      } == true
     }
     var response = Martletpb.RevokeResponse(certificates: revoked.filter { $0.expires >= now })
     // A certificate is recorded after the one that it was issued with.
     for record in certificates where isMeant(record.issuer) {
-      serials.insert(record.serial)
+      families.insert(CertificateSerial(record.serial).family)
       if record.revoked == 0, record.expires >= now { response.derivedCertificates.append(record) }
     }
     let noted = tokens.map { $0.noting(members) }

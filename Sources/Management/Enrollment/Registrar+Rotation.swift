@@ -44,7 +44,7 @@ extension Registrar {
     change.actor = actor
     var response = Martletpb.RotateAuthoritiesResponse(generation: next.newest)
     if !request.publicKey.isEmpty {
-      let user = log.table.certificates.first { $0.serial == actor.serial }?.user ?? actor.user
+      let user = log.table.record(of: actor.serial)?.user ?? actor.user
       let issued = try issue(
         for: user,
         publicKey: request.publicKey,
@@ -99,7 +99,12 @@ extension Registrar {
     by actor: Martletpb.Actor
   ) async throws(RPCStatus) -> Martletpb.RetireAuthoritiesResponse {
     let begun = try await recordedAuthorities().state
-    let own = log.table.certificates.first { $0.serial == actor.serial }
+    // The record of a renewed certificate has the generation of its latest successor.
+    let presented: CertificateUse? = renewer.certificateUses.first {
+      $0.certificate.serial == actor.serial
+    }
+    let own =
+      presented.flatMap { begun.record(of: $0.certificate) } ?? log.table.record(of: actor.serial)
     guard !begun.isRotating || actor.serial.isEmpty || own?.generation == begun.newest else {
       throw RPCStatus(
         .failedPrecondition,

@@ -67,14 +67,21 @@ package struct Registrar: Sendable {
   /// Returns the authorities as the table has them, once the table also has the caller's certificate. The member must
   /// have caught up with a quorum.
   func recordedAuthorities() async throws(RPCStatus) -> Authorities {
+    _ = try await currentAuthorities()
+    // A full table must not prevent a revocation.
+    try? await log.recordDiscoveries()
+    keeper.follow()
+    return renewer.authorities
+  }
+
+  /// Returns the authorities as the table has them.
+  func currentAuthorities() async throws(RPCStatus) -> Authorities {
     let isRecorded = await member.status.wait(atMost: log.patience) { [log, renewer] in
       log.table.authorities.map { renewer.authorities.isRelated(to: $0) } == true
     }
     guard isRecorded else {
       throw .unavailable("the log has not recorded this member's certificate authorities")
     }
-    // A full table must not prevent a revocation.
-    try? await log.recordDiscoveries()
     keeper.follow()
     return renewer.authorities
   }
@@ -160,6 +167,7 @@ package struct Registrar: Sendable {
       for: request.user,
       publicKey: request.publicKey,
       seconds: seconds,
+      serial: request.forbidsRenewal ? .makeFinal() : nil,
       by: actor,
       with: keys(of: authorities.state.active, in: authorities),
       of: authorities.state
@@ -185,6 +193,7 @@ package struct Registrar: Sendable {
     for user: String,
     publicKey: String,
     seconds: Int64 = certificateSecondsDefault,
+    serial: CertificateSerial? = nil,
     by actor: Martletpb.Actor,
     with keys: Authorities.Keys,
     of state: Martletpb.AuthorityState
@@ -193,7 +202,8 @@ package struct Registrar: Sendable {
       let (certificate, _) = try keys.client.issueForClient(
         user: user,
         publicKey: publicKey,
-        validity: .seconds(seconds)
+        validity: .seconds(seconds),
+        serial: serial?.text
       )
       var record = state.record(of: try CertificateSummary(certificate: certificate)) ?? .init()
       record.issuer = actor

@@ -203,19 +203,34 @@ package struct AdminConfig: Sendable {
 }
 
 extension AdminConfig {
+  /// The PEM text of `flag` in `file`.
+  package static func storage(of flag: String, in file: String) -> PEMStorage {
+    PEMStorage(path: file) { () throws(TLSError) in
+      PEMDocument(try checked(file)[flag])
+    } write: { document throws(TLSError) in
+      var config: AdminConfig = try checked(file)
+      config[flag] = document.text
+      try PEMStorage.replace(file, with: config.text)
+    }
+  }
+
+  private static func checked(_ file: String) throws(TLSError) -> AdminConfig {
+    do {
+      let config = try AdminConfig(reading: file)
+      try config.checkCertificates(path: file)
+      return config
+    } catch {
+      throw .unreadable(file: file, reason: error.description)
+    }
+  }
+
   /// Reads the PEM texts of `flags`, which are among `cacert` and `cert`, again.
   package static func reload(
     _ flags: [String],
     from file: String,
     into settings: inout ClientTLSSettings
   ) throws(TLSError) {
-    let config: AdminConfig
-    do {
-      config = try AdminConfig(reading: file)
-      try config.checkCertificates(path: file)
-    } catch {
-      throw .unreadable(file: file, reason: error.description)
-    }
+    let config: AdminConfig = try checked(file)
     // A half-written file must not make the client anonymous, or trust the system's authorities.
     if let missing = flags.first(where: { !AdminConfig.isInline(config[$0]) }) {
       throw .unreadable(file: file, reason: "\(missing) is no longer PEM text")

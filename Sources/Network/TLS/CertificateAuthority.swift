@@ -69,11 +69,14 @@ package struct CertificateAuthority: Sendable {
   }
 
   /// Issues a certificate that authenticates `user` and is valid for no host. `publicKey` is in PEM; `expires` is in
-  /// seconds since 1970. Throws `failed` with a message for the requester when an argument is invalid.
+  /// seconds since 1970; `serial` is in hexadecimal, or nil for a random one. Throws `failed` with a message for the requester
+  /// when an argument is invalid.
   package func issueForClient(
     user: String,
     publicKey: String,
-    validity: Duration
+    validity: Duration,
+    serial: String? = nil,
+    now: Int = WallClock.seconds()
   ) throws(TLSError) -> (certificate: String, expires: Int) {
     let hasControls = user.unicodeScalars.contains { $0.properties.generalCategory == .control }
     guard (1...NewCertificate.commonNameLengthMax).contains(user.unicodeScalars.count), !hasControls
@@ -87,7 +90,9 @@ package struct CertificateAuthority: Sendable {
       name: user,
       purposes: [.client],
       publicKey: publicKey,
-      validity: validity
+      validity: validity,
+      serial: serial,
+      now: now
     )
     return (certificate, try CertificateSummary(certificate: certificate).notAfter)
   }
@@ -98,7 +103,9 @@ package struct CertificateAuthority: Sendable {
     purposes: [CertificatePurpose],
     hosts: HostNames = HostNames(),
     publicKey: String,
-    validity: Duration
+    validity: Duration,
+    serial: String? = nil,
+    now: Int = WallClock.seconds()
   ) throws(TLSError) -> String {
     let key: KeyPair
     do throws(InvalidContent) {
@@ -110,7 +117,7 @@ package struct CertificateAuthority: Sendable {
     } catch {
       throw .failed("the public key is not acceptable: \(error.reason)")
     }
-    return try sign(key, name, purposes, hosts, Self.period(validity, from: WallClock.seconds()))
+    return try sign(key, name, purposes, hosts, Self.period(validity, from: now), serial: serial)
   }
 
   /// Issues a certificate for the key of `previous`, or for a new key. A long name is truncated.
@@ -136,14 +143,27 @@ package struct CertificateAuthority: Sendable {
     issued.parsed.isSigned(by: pair.parsed)
   }
 
+  /// The public key of a client's certificate; nil unless `authority` has signed that, and it is valid for no host. All are
+  /// in PEM.
+  package static func publicKey(ofClient certificate: String, signedBy authority: String) -> String?
+  {
+    guard let issuer: Certificate = try? CertificateFiles.chain(text: authority, name: "").first,
+      let issued: Certificate = try? CertificateFiles.chain(text: certificate, name: "").first,
+      issued.isSigned(by: issuer), !issued.isAuthority, issued.hosts == HostNames()
+    else { return nil }
+    return try? KeyPair(publicKeyOf: issued).publicText
+  }
+
   private func sign(
     _ key: KeyPair,
     _ name: String,
     _ purposes: [CertificatePurpose],
     _ hosts: HostNames,
-    _ validity: ClosedRange<Int>
+    _ validity: ClosedRange<Int>,
+    serial: String? = nil
   ) throws(TLSError) -> String {
     var content = NewCertificate(validity: validity)
+    content.serial = serial
     content.commonName = Self.truncated(name)
     content.extendedKeyUsage = purposes.map(\.rawValue)
     content.hosts = AlternativeNames(hosts)

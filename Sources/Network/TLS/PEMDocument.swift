@@ -20,6 +20,12 @@ package struct PEMDocument {
   /// The certificates that can be parsed.
   package var certificates: [CertificateSummary] { parts.compactMap(Self.certificate) }
 
+  /// The certificate that the file's owner presents, without the keys and other certificates beside it.
+  package var leaf: (summary: CertificateSummary, text: String)? {
+    guard let summary = try? CertificateSummary(certificate: text) else { return nil }
+    return parts.first { Self.certificate($0) == summary }.map { (summary, $0) }
+  }
+
   /// Adds those of `authorities` that are missing, and removes the certificates whose common names are in `retired`.
   package mutating func trust(_ authorities: String, retired: [String]) {
     parts.removeAll { Self.certificate($0).map { retired.contains($0.commonName) } == true }

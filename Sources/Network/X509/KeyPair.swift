@@ -43,6 +43,12 @@ package final class KeyPair {
     }
   }
 
+  /// The public key that a certificate certifies.
+  package init(publicKeyOf certificate: Certificate) throws(InvalidContent) {
+    pointer = X509_get_pubkey(certificate.pointer)
+    try Libcrypto.check(pointer != nil)
+  }
+
   deinit {
     EVP_PKEY_free(pointer)
   }

@@ -7,6 +7,8 @@ package struct NewCertificate {
   /// By OpenSSL's names, such as `serverAuth`.
   package var extendedKeyUsage: [String] = []
   package var hosts = AlternativeNames(domains: [], addresses: [])
+  /// In hexadecimal; nil for a random one.
+  package var serial: String?
   private let validity: ClosedRange<Int>
 
   /// The longest common name, in Unicode scalars (RFC 5280, appendix A.1).
@@ -26,15 +28,21 @@ package struct NewCertificate {
     by issuer: (certificate: Certificate, key: KeyPair)? = nil
   ) throws(InvalidContent) -> String {
     let new = X509_new()
-    let serial = BN_new()
+    var number = BN_new()
     defer {
       X509_free(new)
-      BN_free(serial)
+      BN_free(number)
+    }
+    if let serial {
+      try Libcrypto.check(BN_hex2bn(&number, serial) == serial.utf8.count)
+    } else {
+      try Libcrypto.check(
+        BN_rand(number, Self.serialBits, BN_RAND_TOP_ONE, BN_RAND_BOTTOM_ANY) == 1
+      )
     }
     try Libcrypto.check(
       X509_set_version(new, Int(X509_VERSION_3)) == 1
-        && BN_rand(serial, Self.serialBits, BN_RAND_TOP_ONE, BN_RAND_BOTTOM_ANY) == 1
-        && BN_to_ASN1_INTEGER(serial, X509_get_serialNumber(new)) != nil
+        && BN_to_ASN1_INTEGER(number, X509_get_serialNumber(new)) != nil
         && ASN1_TIME_set(X509_getm_notBefore(new), validity.lowerBound) != nil
         && ASN1_TIME_set(X509_getm_notAfter(new), validity.upperBound) != nil
         && X509_set_pubkey(new, key.pointer) == 1

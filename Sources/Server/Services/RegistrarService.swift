@@ -10,10 +10,13 @@ import Synchronization
 /// The services Enrollment and Credentials of one event loop.
 final class RegistrarService: EnrollmentService {
   private final class Tasks: Sendable {
-    let count = Atomic<Int>(0)
+    /// Renewals count for their user, so that no user can keep another one or an administrator waiting. The key of all
+    /// other calls is nil.
+    let counts = Mutex<[String?: Int]>([:])
   }
 
   private static let tasksMax = 64
+  private static let renewalsPerUserMax = 4
 
   private let loop: RequestLoop
   private let reporter: ClusterReporter
@@ -57,6 +60,23 @@ final class RegistrarService: EnrollmentService {
     }
   }
 
+  func renewCertificate(
+    _ request: IncomingMessage<Martletpb.RenewCertificateRequest.View>,
+    _ call: ServerCall
+  ) {
+    serve(call) { registrar throws(RPCStatus) in
+      guard let user = call.peerCommonName, let serial = call.peerSerial else {
+        throw RPCStatus(.permissionDenied, "the connection has no client certificate to renew")
+      }
+      let request = Martletpb.RenewCertificateRequest(request.view)
+      respondLater(call, renewing: user) {
+        [member = loop.shared.local] () async throws(RPCStatus) in
+        if let failure = await member.linearizableReadFailure() { throw RPCStatus(failure) }
+        return try await registrar.renewCertificate(request, of: .init(user: user, serial: serial))
+      }
+    }
+  }
+
   private func serve(_ call: ServerCall, _ body: (Registrar) throws(RPCStatus) -> Void) {
     guard let registrar = loop.shared.registrar else { return call.finish(Registrar.unmanaged) }
     do throws(RPCStatus) {
@@ -90,14 +110,16 @@ final class RegistrarService: EnrollmentService {
   /// Runs `body` in a task. The task continues when the call is cancelled, so the number of tasks has its own limit.
   private func respondLater<Response: Message & Sendable>(
     _ call: ServerCall,
+    renewing user: String? = nil,
     _ body: @escaping @Sendable () async throws(RPCStatus) -> Response
   ) {
-    guard tasks.count.load(ordering: .relaxed) < Self.tasksMax else {
+    let limit: Int = user == nil ? Self.tasksMax : Self.renewalsPerUserMax
+    guard tasks.counts.withLock({ $0[user, default: 0] }) < limit else {
       return call.finish(.unavailable("too many enrollments are in progress"))
     }
-    tasks.count.add(1, ordering: .relaxed)
+    tasks.counts.withLock { $0[user, default: 0] += 1 }
     Task { [calls = loop.calls, id = call.id, tasks] in
-      defer { tasks.count.subtract(1, ordering: .relaxed) }
+      defer { tasks.counts.withLock { $0[user] = $0[user].flatMap { $0 > 1 ? $0 - 1 : nil } } }
       do throws(RPCStatus) {
         calls.respond(id, try await body())
       } catch {

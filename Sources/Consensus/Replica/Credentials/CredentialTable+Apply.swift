@@ -47,7 +47,7 @@ extension Martletpb.CredentialTable {
       }
     }
     guard let actor = change.actor else { return nil }
-    let used = certificates.first { $0.serial == actor.serial }
+    let used = record(of: actor.serial)
     if let used, used.revoked != 0 { return .actorRevoked }
     guard let state = authorities, state.isUrgent, change.authorities == nil else { return nil }
     // A thief must not obtain credentials that outlast the retirement.
@@ -63,10 +63,11 @@ extension Martletpb.CredentialTable {
     if let state = change.authorities { replaceAuthorities(with: state, change) }
     let isUrgent = change.authorities != nil || !change.revokedSerial.isEmpty
     let room = Self.certificateCountMax + (isUrgent ? Self.reservedCertificateCount : 0)
-    for record in change.certificates {
+    for record in (change.renewed.map { [$0] } ?? []) + change.certificates {
       guard authorities?.generation(record.generation) != nil else { return .outdated }
       guard add(record, room: room, now: change.time) else { return .tableFull }
     }
+    if let renewed = change.renewed, hasEnded(renewed, auth: auth) { return .actorRevoked }
     if let token = change.token, !add(token, now: change.time) { return .tableFull }
     guard revoke(by: change, auth: auth) else { return .tableFull }
     if let progress = change.progress {
@@ -97,8 +98,22 @@ extension Martletpb.CredentialTable {
 
   // MARK: Records
 
+  /// The record of the certificate with this serial number, or of its family.
+  package func record(of serial: String) -> Martletpb.CertificateRecord? {
+    certificates.first { $0.includes(serial) }
+  }
+
+  /// `record(of:)` for many serial numbers.
+  package func recordFinder() -> (_ serial: String) -> Martletpb.CertificateRecord? {
+    let families = Dictionary(grouping: certificates) { CertificateSerial($0.serial).family }
+    return { serial in families[CertificateSerial(serial).family]?.first { $0.includes(serial) } }
+  }
+
   private mutating func add(_ record: Martletpb.CertificateRecord, room: Int, now: Int64) -> Bool {
-    guard !certificates.contains(where: { $0.serial == record.serial }) else { return true }
+    if let index = certificates.firstIndex(where: { $0.includes(record.serial) }) {
+      certificates[index].extend(to: record)
+      return true
+    }
     // A revoked certificate is kept while there is room, because `now` may come from a clock that is ahead.
     certificates.removeAll { $0.revoked == 0 && $0.expires < now &- Self.expiredSecondsMax }
     if certificates.count >= room { certificates.removeAll { $0.expires < now } }
@@ -146,16 +161,19 @@ extension Martletpb.CredentialTable {
     // The users who may have issued tokens below feature level 7, which have no record of their issuer.
     var earlierUsers: [String] = user.isEmpty ? [] : [user]
     for (index, record) in certificates.enumerated()
-    where record.revoked == 0 && (record.serial == serial || record.user == user) {
+    where record.revoked == 0 && (record.includes(serial) || record.user == user) {
       certificates[index].revoked = max(1, change.time)
       certificates[index].revoker = change.actor
       serials.insert(record.serial)
       if record.isDiscovered { earlierUsers.append(record.user) }
     }
+    func isRevoked(_ issuer: Martletpb.Actor) -> Bool {
+      !user.isEmpty && issuer.user == user
+        || serials.contains(where: CertificateSerial(issuer.serial).isRelated)
+    }
     revokeTokens(change) { token in
       change.revokesAllTokens || token.id == change.revokedTokenID
-        || token.issuer.map { serials.contains($0.serial) || !user.isEmpty && $0.user == user }
-          == true
+        || token.issuer.map(isRevoked) == true
     }
     if change.revokesAllTokens
       || earlierUsers.contains(where: { auth.user(AuthName($0.utf8))?.isRoot != false })

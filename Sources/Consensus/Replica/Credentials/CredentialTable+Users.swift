@@ -14,9 +14,10 @@ extension Martletpb.CredentialTable {
     now: Int64,
     of user: String? = nil
   ) -> [Martletpb.CredentialChange] {
-    // Only an issued certificate proves that its user has existed.
+    // Only an issued or renewed certificate proves that its user has existed.
     let orphans: [Martletpb.CertificateRecord] = certificates.filter {
-      $0.revoked == 0 && $0.expires >= now && !$0.isDiscovered && $0.user == user ?? $0.user
+      $0.revoked == 0 && $0.expires >= now && $0.user == user ?? $0.user
+        && (!$0.isDiscovered || CertificateSerial($0.serial).isSuccessor)
         && !Self.isRoot($0.user) && auth.user(AuthName($0.user.utf8)) == nil
     }
     let unbacked: [Martletpb.TokenRecord] = tokens.filter {
@@ -38,7 +39,7 @@ extension Martletpb.CredentialTable {
       return nil
     }
     // The caller's connection would be closed before the deletion is proposed.
-    if certificates.contains(where: { $0.serial == actor.serial && $0.user == user }) { return nil }
+    if record(of: actor.serial)?.user == user { return nil }
     // The other half is kept for the revocations that administrators request.
     guard users.count < Self.userCountMax / 2 else { return nil }
     return .init(actor: actor, revokedUser: user)

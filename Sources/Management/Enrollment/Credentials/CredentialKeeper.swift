@@ -70,13 +70,19 @@ package final class CredentialKeeper: Sendable {
   /// The client certificates that were used most recently at this member.
   package var certificateUses: [Martletpb.CertificateUse] {
     let uses = renewer.certificateUses.sorted { $0.lastUsed > $1.lastUsed }
-    let state: Martletpb.AuthorityState? = member.status.credentials.authorities
-    return uses.prefix(Martletpb.CredentialTable.certificateCountMax).map {
-      .init(
-        serial: $0.certificate.serial,
-        lastUsed: Int64($0.lastUsed),
-        isConnected: $0.isConnected,
-        expired: $0.lastUsed > $0.certificate.notAfter ? state?.record(of: $0.certificate) : nil
+    let table: Martletpb.CredentialTable = member.status.credentials
+    let recorded = table.recordFinder()
+    return uses.prefix(Martletpb.CredentialTable.certificateCountMax).map { use in
+      let serial: String = use.certificate.serial
+      let record: Martletpb.CertificateRecord? = table.authorities?.record(of: use.certificate)
+      let isSuperseded: Bool =
+        recorded(serial).map { $0.serial != serial && $0.revoked == 0 } == true
+      return .init(
+        serial: serial,
+        lastUsed: Int64(use.lastUsed),
+        isConnected: use.isConnected,
+        expired: use.lastUsed > use.certificate.notAfter ? record : nil,
+        superseded: isSuperseded ? record : nil
       )
     }
   }

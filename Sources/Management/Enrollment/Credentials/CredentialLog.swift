@@ -103,9 +103,9 @@ struct CredentialLog: Sendable {
       records.append(record)
     }
     records += renewer.certificateUses.compactMap { state.record(of: $0.certificate) }
-    let known = Set(table.certificates.map(\.serial))
+    let recorded = table.recordFinder()
     let now = Registrar.now
-    records.removeAll { known.contains($0.serial) || $0.expires < now }
+    records.removeAll { $0.expires < now || recorded($0.serial).map($0.outlasts) == false }
     guard !records.isEmpty else { return }
     try await commit(.init(certificates: Array(records.prefix(Self.discoveriesMax))))
   }

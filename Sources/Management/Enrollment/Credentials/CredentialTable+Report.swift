@@ -64,7 +64,7 @@ extension Martletpb.CredentialTable {
   ) -> [Martletpb.CertificateNotice] {
     let bySerial = Dictionary(grouping: uses, by: \.serial)
     var serials: Set<String> = []
-    let records = (certificates + uses.compactMap(\.expired)).filter {
+    let records = (certificates + uses.compactMap { $0.expired ?? $0.superseded }).filter {
       serials.insert($0.serial).inserted && $0.revoked == 0
         && auth.user(AuthName($0.user.utf8)) != nil
     }

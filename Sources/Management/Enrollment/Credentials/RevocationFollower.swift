@@ -57,7 +57,7 @@ extension Martletpb.CredentialTable {
   /// they are revoked with their user, and a replacement is valid only if it is issued after that revocation.
   package func requiresReplacement(of certificate: CertificateSummary, canRecord: Bool) -> Bool {
     if canRecord {
-      return certificates.contains { $0.serial == certificate.serial && $0.revoked != 0 }
+      return (record(of: certificate.serial)?.revoked ?? 0) != 0
     }
     let revoked: Int64 = users.first { $0.user == certificate.commonName }?.time ?? 0
     return WallClock.seconds() > revoked && Revocations(self).contains(certificate)

@@ -1516,21 +1516,25 @@ extension Martletpb.HashAtIndexResponse: WireMessage {
 }
 
 extension Martletpb {
-  /// One request of an administrator, whose role the caller has checked.
+  /// One request of a client, whose role or certificate the caller has checked.
   public struct DelegatedRequest: MartletProto.Message {
     public var actor: Martletpb.Actor? = nil
     public var invite: Martletpb.InviteRequest? = nil
     public var certificate: Martletpb.IssueCertificateRequest? = nil
+    /// From feature level 9.
+    public var renewal: Martletpb.RenewCertificateRequest? = nil
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
       actor: Martletpb.Actor? = nil,
       invite: Martletpb.InviteRequest? = nil,
-      certificate: Martletpb.IssueCertificateRequest? = nil
+      certificate: Martletpb.IssueCertificateRequest? = nil,
+      renewal: Martletpb.RenewCertificateRequest? = nil
     ) {
       self.actor = actor
       self.invite = invite
       self.certificate = certificate
+      self.renewal = renewal
     }
 
     public init() {}
@@ -1574,6 +1578,12 @@ extension Martletpb.DelegatedRequest {
       guard let pointer = raw.pointee.certificate else { return nil }
       return Martletpb.IssueCertificateRequest.View(raw: pointer)
     }
+
+    /// From feature level 9.
+    @inlinable public var renewal: Martletpb.RenewCertificateRequest.View? {
+      guard let pointer = raw.pointee.renewal else { return nil }
+      return Martletpb.RenewCertificateRequest.View(raw: pointer)
+    }
   }
 }
 
@@ -1582,6 +1592,7 @@ extension Martletpb.DelegatedRequest: WireMessage {
     actor = view.actor.map { Martletpb.Actor($0) }
     invite = view.invite.map { Martletpb.InviteRequest($0) }
     certificate = view.certificate.map { Martletpb.IssueCertificateRequest($0) }
+    renewal = view.renewal.map { Martletpb.RenewCertificateRequest($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__DelegatedRequest> {
@@ -1589,6 +1600,7 @@ extension Martletpb.DelegatedRequest: WireMessage {
     if let actor { raw.pointee.actor = actor.build(in: arena) }
     if let invite { raw.pointee.invite = invite.build(in: arena) }
     if let certificate { raw.pointee.certificate = certificate.build(in: arena) }
+    if let renewal { raw.pointee.renewal = renewal.build(in: arena) }
     return raw
   }
 }
@@ -1598,14 +1610,17 @@ extension Martletpb {
   public struct DelegatedResponse: MartletProto.Message {
     public var invite: Martletpb.InviteResponse? = nil
     public var certificate: Martletpb.IssueCertificateResponse? = nil
+    public var renewal: Martletpb.RenewCertificateResponse? = nil
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
       invite: Martletpb.InviteResponse? = nil,
-      certificate: Martletpb.IssueCertificateResponse? = nil
+      certificate: Martletpb.IssueCertificateResponse? = nil,
+      renewal: Martletpb.RenewCertificateResponse? = nil
     ) {
       self.invite = invite
       self.certificate = certificate
+      self.renewal = renewal
     }
 
     public init() {}
@@ -1644,6 +1659,11 @@ extension Martletpb.DelegatedResponse {
       guard let pointer = raw.pointee.certificate else { return nil }
       return Martletpb.IssueCertificateResponse.View(raw: pointer)
     }
+
+    @inlinable public var renewal: Martletpb.RenewCertificateResponse.View? {
+      guard let pointer = raw.pointee.renewal else { return nil }
+      return Martletpb.RenewCertificateResponse.View(raw: pointer)
+    }
   }
 }
 
@@ -1651,12 +1671,14 @@ extension Martletpb.DelegatedResponse: WireMessage {
   package init(_ view: View) {
     invite = view.invite.map { Martletpb.InviteResponse($0) }
     certificate = view.certificate.map { Martletpb.IssueCertificateResponse($0) }
+    renewal = view.renewal.map { Martletpb.RenewCertificateResponse($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__DelegatedResponse> {
     let raw = arena.make(View.self)
     if let invite { raw.pointee.invite = invite.build(in: arena) }
     if let certificate { raw.pointee.certificate = certificate.build(in: arena) }
+    if let renewal { raw.pointee.renewal = renewal.build(in: arena) }
     return raw
   }
 }

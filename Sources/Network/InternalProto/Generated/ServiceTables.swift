@@ -419,6 +419,12 @@ extension ServiceDescriptor {
         request: Martletpb.IssueCertificateRequest.View.descriptor,
         response: Martletpb.IssueCertificateResponse.View.descriptor,
         jsonRoutes: ["/v3/martlet/certificates/issue"]),
+      MethodDescriptor(
+        name: "RenewCertificate", path: "/martletpb.Enrollment/RenewCertificate",
+        isClientStreaming: false, isServerStreaming: false,
+        request: Martletpb.RenewCertificateRequest.View.descriptor,
+        response: Martletpb.RenewCertificateResponse.View.descriptor,
+        jsonRoutes: ["/v3/martlet/certificates/renew"]),
     ])
 
   /// Whether a service can take calls.

@@ -732,6 +732,8 @@ extension Martletpb {
     public var revokedTokenID: UInt64 = 0
     public var revokesAllTokens: Bool = false
     public var progress: Martletpb.MemberEpoch? = nil
+    /// From feature level 9: the actor's certificate, whose successor is in `certificates`. It takes effect before them.
+    public var renewed: Martletpb.CertificateRecord? = nil
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -747,7 +749,8 @@ extension Martletpb {
       revokedUser: String = "",
       revokedTokenID: UInt64 = 0,
       revokesAllTokens: Bool = false,
-      progress: Martletpb.MemberEpoch? = nil
+      progress: Martletpb.MemberEpoch? = nil,
+      renewed: Martletpb.CertificateRecord? = nil
     ) {
       self.id = id
       self.time = time
@@ -762,6 +765,7 @@ extension Martletpb {
       self.revokedTokenID = revokedTokenID
       self.revokesAllTokens = revokesAllTokens
       self.progress = progress
+      self.renewed = renewed
     }
 
     public init() {}
@@ -835,6 +839,12 @@ extension Martletpb.CredentialChange {
       guard let pointer = raw.pointee.progress else { return nil }
       return Martletpb.MemberEpoch.View(raw: pointer)
     }
+
+    /// From feature level 9: the actor's certificate, whose successor is in `certificates`. It takes effect before them.
+    @inlinable public var renewed: Martletpb.CertificateRecord.View? {
+      guard let pointer = raw.pointee.renewed else { return nil }
+      return Martletpb.CertificateRecord.View(raw: pointer)
+    }
   }
 }
 
@@ -853,6 +863,7 @@ extension Martletpb.CredentialChange: WireMessage {
     revokedTokenID = view.revokedTokenID
     revokesAllTokens = view.revokesAllTokens
     progress = view.progress.map { Martletpb.MemberEpoch($0) }
+    renewed = view.renewed.map { Martletpb.CertificateRecord($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__CredentialChange> {
@@ -871,6 +882,7 @@ extension Martletpb.CredentialChange: WireMessage {
     raw.pointee.revoked_token_id = revokedTokenID
     raw.pointee.revokes_all_tokens = revokesAllTokens ? 1 : 0
     if let progress { raw.pointee.progress = progress.build(in: arena) }
+    if let renewed { raw.pointee.renewed = renewed.build(in: arena) }
     return raw
   }
 }

@@ -80,7 +80,7 @@ extension Martletpb.Actor: WireMessage {
 }
 
 extension Martletpb {
-  /// A client certificate.
+  /// A client certificate. One that has been renewed has the serial number, generation and times of its latest successor.
   public struct CertificateRecord: MartletProto.Message {
     /// The serial number, in lowercase hexadecimal.
     public var serial: String = ""
@@ -285,7 +285,7 @@ extension Martletpb.TokenRecord {
     @inlinable public init(raw: UnsafePointer<Martletpb__TokenRecord>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(201)
+      martlet_message_at(203)
     }
 
     /// The ID of the token, and of the member that it admits.
@@ -634,7 +634,7 @@ extension Martletpb.RevokeRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevokeRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(176)
+      martlet_message_at(178)
     }
 
     /// A certificate's serial number in lowercase hexadecimal, or at least its first 8 digits.
@@ -740,7 +740,7 @@ extension Martletpb.RevokeResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevokeResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(177)
+      martlet_message_at(179)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1484,7 +1484,7 @@ extension Martletpb.RotateAuthoritiesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RotateAuthoritiesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(178)
+      martlet_message_at(180)
     }
 
     /// Whether the rotation responds to a theft. If set, unresponsive members are excluded, the recovery key is discarded,
@@ -1568,7 +1568,7 @@ extension Martletpb.RotateAuthoritiesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RotateAuthoritiesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(179)
+      martlet_message_at(181)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1648,7 +1648,7 @@ extension Martletpb.RetireAuthoritiesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RetireAuthoritiesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(172)
+      martlet_message_at(174)
     }
 
     /// Whether to proceed with only a quorum. Unresponsive members are excluded.
@@ -1713,7 +1713,7 @@ extension Martletpb.RetireAuthoritiesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RetireAuthoritiesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(173)
+      martlet_message_at(175)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1786,7 +1786,7 @@ extension Martletpb.SetRecoveryKeyRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetRecoveryKeyRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(187)
+      martlet_message_at(189)
     }
 
     /// An X25519 public key. If empty, later backups omit the authorities' private keys.
@@ -1843,7 +1843,7 @@ extension Martletpb.SetRecoveryKeyResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetRecoveryKeyResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(188)
+      martlet_message_at(190)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -2148,18 +2148,22 @@ extension Martletpb {
     public var isConnected: Bool = false
     /// Set if the certificate was presented after its expiry, because the cluster may no longer have its record.
     public var expired: Martletpb.CertificateRecord? = nil
+    /// Set if the cluster's record describes another successor of the same original certificate.
+    public var superseded: Martletpb.CertificateRecord? = nil
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
       serial: String = "",
       lastUsed: Int64 = 0,
       isConnected: Bool = false,
-      expired: Martletpb.CertificateRecord? = nil
+      expired: Martletpb.CertificateRecord? = nil,
+      superseded: Martletpb.CertificateRecord? = nil
     ) {
       self.serial = serial
       self.lastUsed = lastUsed
       self.isConnected = isConnected
       self.expired = expired
+      self.superseded = superseded
     }
 
     public init() {}
@@ -2203,6 +2207,12 @@ extension Martletpb.CertificateUse {
       guard let pointer = raw.pointee.expired else { return nil }
       return Martletpb.CertificateRecord.View(raw: pointer)
     }
+
+    /// Set if the cluster's record describes another successor of the same original certificate.
+    @inlinable public var superseded: Martletpb.CertificateRecord.View? {
+      guard let pointer = raw.pointee.superseded else { return nil }
+      return Martletpb.CertificateRecord.View(raw: pointer)
+    }
   }
 }
 
@@ -2212,6 +2222,7 @@ extension Martletpb.CertificateUse: WireMessage {
     lastUsed = view.lastUsed
     isConnected = view.isConnected
     expired = view.expired.map { Martletpb.CertificateRecord($0) }
+    superseded = view.superseded.map { Martletpb.CertificateRecord($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__CertificateUse> {
@@ -2220,6 +2231,7 @@ extension Martletpb.CertificateUse: WireMessage {
     raw.pointee.last_used = lastUsed
     raw.pointee.is_connected = isConnected ? 1 : 0
     if let expired { raw.pointee.expired = expired.build(in: arena) }
+    if let superseded { raw.pointee.superseded = superseded.build(in: arena) }
     return raw
   }
 }

@@ -590,16 +590,21 @@ extension Martletpb {
     public var publicKey: String = ""
     /// The certificate's lifetime in seconds, at most 3,650 days; 0 for 365 days.
     public var ttl: Int64 = 0
+    /// Whether `RenewCertificate` refuses the certificate, so that the access ends at its expiry. Members of Martlet 0.7
+    /// ignore it.
+    public var forbidsRenewal: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
       user: String = "",
       publicKey: String = "",
-      ttl: Int64 = 0
+      ttl: Int64 = 0,
+      forbidsRenewal: Bool = false
     ) {
       self.user = user
       self.publicKey = publicKey
       self.ttl = ttl
+      self.forbidsRenewal = forbidsRenewal
     }
 
     public init() {}
@@ -637,6 +642,10 @@ extension Martletpb.IssueCertificateRequest {
 
     /// The certificate's lifetime in seconds, at most 3,650 days; 0 for 365 days.
     @inlinable public var ttl: Int64 { raw.pointee.ttl }
+
+    /// Whether `RenewCertificate` refuses the certificate, so that the access ends at its expiry. Members of Martlet 0.7
+    /// ignore it.
+    @inlinable public var forbidsRenewal: Bool { raw.pointee.forbids_renewal != 0 }
   }
 }
 
@@ -645,6 +654,7 @@ extension Martletpb.IssueCertificateRequest: WireMessage {
     user = String(decoding: view.user, as: UTF8.self)
     publicKey = String(decoding: view.publicKey, as: UTF8.self)
     ttl = view.ttl
+    forbidsRenewal = view.forbidsRenewal
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__IssueCertificateRequest> {
@@ -652,6 +662,7 @@ extension Martletpb.IssueCertificateRequest: WireMessage {
     raw.pointee.user = arena.copy(user)
     raw.pointee.public_key = arena.copy(publicKey)
     raw.pointee.ttl = ttl
+    raw.pointee.forbids_renewal = forbidsRenewal ? 1 : 0
     return raw
   }
 }
@@ -746,6 +757,180 @@ extension Martletpb.IssueCertificateResponse: WireMessage {
     if let header { raw.pointee.header = header.build(in: arena) }
     raw.pointee.certificate = arena.copy(certificate)
     raw.pointee.authority = arena.copy(authority)
+    raw.pointee.expires = expires
+    raw.pointee.serial = arena.copy(serial)
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// The request for `Enrollment.RenewCertificate`.
+  public struct RenewCertificateRequest: MartletProto.Message {
+    /// The certificate with which the caller has connected, in PEM.
+    public var certificate: String = ""
+    /// Whether to renew it although that is not due.
+    public var force: Bool = false
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      certificate: String = "",
+      force: Bool = false
+    ) {
+      self.certificate = certificate
+      self.force = force
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.RenewCertificateRequest" }
+  }
+}
+
+extension Martletpb.RenewCertificateRequest {
+  /// A decoded `martletpb.RenewCertificateRequest` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__RenewCertificateRequest>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__RenewCertificateRequest>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(170)
+    }
+
+    /// The certificate with which the caller has connected, in PEM.
+    @inlinable public var certificate: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.certificate.data, count: raw.pointee.certificate.len) }
+
+    /// Whether to renew it although that is not due.
+    @inlinable public var force: Bool { raw.pointee.force != 0 }
+  }
+}
+
+extension Martletpb.RenewCertificateRequest: WireMessage {
+  package init(_ view: View) {
+    certificate = String(decoding: view.certificate, as: UTF8.self)
+    force = view.force
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__RenewCertificateRequest> {
+    let raw = arena.make(View.self)
+    raw.pointee.certificate = arena.copy(certificate)
+    raw.pointee.force = force ? 1 : 0
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// The certificate and the authorities that the caller should use from now on.
+  public struct RenewCertificateResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
+    public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The successor, in PEM; empty if no renewal is due.
+    public var certificate: String = ""
+    /// The authority that verifies the members, in PEM. During a rotation there are several.
+    public var authority: String = ""
+    /// The common names of the authorities that the caller should no longer trust.
+    public var retiredAuthorities: [String] = []
+    /// The expiry time of the successor, or else of the current certificate, in seconds since 1970.
+    public var expires: Int64 = 0
+    /// The serial number of that certificate, in lowercase hexadecimal. A renewal keeps the first 16 digits.
+    public var serial: String = ""
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      header: Etcdserverpb.ResponseHeader? = nil,
+      certificate: String = "",
+      authority: String = "",
+      retiredAuthorities: [String] = [],
+      expires: Int64 = 0,
+      serial: String = ""
+    ) {
+      self.header = header
+      self.certificate = certificate
+      self.authority = authority
+      self.retiredAuthorities = retiredAuthorities
+      self.expires = expires
+      self.serial = serial
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.RenewCertificateResponse" }
+  }
+}
+
+extension Martletpb.RenewCertificateResponse {
+  /// A decoded `martletpb.RenewCertificateResponse` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__RenewCertificateResponse>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__RenewCertificateResponse>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(171)
+    }
+
+    /// Identifies the responding member and the state of its store.
+    @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
+      guard let pointer = raw.pointee.header else { return nil }
+      return Etcdserverpb.ResponseHeader.View(raw: pointer)
+    }
+
+    /// The successor, in PEM; empty if no renewal is due.
+    @inlinable public var certificate: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.certificate.data, count: raw.pointee.certificate.len) }
+
+    /// The authority that verifies the members, in PEM. During a rotation there are several.
+    @inlinable public var authority: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.authority.data, count: raw.pointee.authority.len) }
+
+    /// The common names of the authorities that the caller should no longer trust.
+    @inlinable public var retiredAuthorities: RepeatedBytesView {
+      RepeatedBytesView(base: raw.pointee.retired_authorities, count: raw.pointee.n_retired_authorities)
+    }
+
+    /// The expiry time of the successor, or else of the current certificate, in seconds since 1970.
+    @inlinable public var expires: Int64 { raw.pointee.expires }
+
+    /// The serial number of that certificate, in lowercase hexadecimal. A renewal keeps the first 16 digits.
+    @inlinable public var serial: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.serial.data, count: raw.pointee.serial.len) }
+  }
+}
+
+extension Martletpb.RenewCertificateResponse: WireMessage {
+  package init(_ view: View) {
+    header = view.header.map { Etcdserverpb.ResponseHeader($0) }
+    certificate = String(decoding: view.certificate, as: UTF8.self)
+    authority = String(decoding: view.authority, as: UTF8.self)
+    retiredAuthorities = view.retiredAuthorities.map { String(decoding: $0, as: UTF8.self) }
+    expires = view.expires
+    serial = String(decoding: view.serial, as: UTF8.self)
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__RenewCertificateResponse> {
+    let raw = arena.make(View.self)
+    if let header { raw.pointee.header = header.build(in: arena) }
+    raw.pointee.certificate = arena.copy(certificate)
+    raw.pointee.authority = arena.copy(authority)
+    raw.pointee.n_retired_authorities = retiredAuthorities.count
+    raw.pointee.retired_authorities = arena.copy(retiredAuthorities)
     raw.pointee.expires = expires
     raw.pointee.serial = arena.copy(serial)
     return raw

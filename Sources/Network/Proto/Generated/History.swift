@@ -45,7 +45,7 @@ extension Martletpb.RevisionAtRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevisionAtRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(174)
+      martlet_message_at(176)
     }
 
     /// The time to look up, in milliseconds since 1970.
@@ -115,7 +115,7 @@ extension Martletpb.RevisionAtResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevisionAtResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(175)
+      martlet_message_at(177)
     }
 
     /// Identifies the responding member and the state of its store.

@@ -199,7 +199,7 @@ extension Martletpb.SetLimitRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetLimitRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(185)
+      martlet_message_at(187)
     }
 
     /// The subject and its new values. Use -1 to leave a value unchanged; 0 or an omitted value means unlimited.
@@ -267,7 +267,7 @@ extension Martletpb.SetLimitResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetLimitResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(186)
+      martlet_message_at(188)
     }
 
     /// Identifies the responding member and the state of its store.

@@ -121,7 +121,7 @@ extension Martletpb.TopRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__TopRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(202)
+      martlet_message_at(204)
     }
 
     /// The grouping; `CLIENT` by default.
@@ -216,7 +216,7 @@ extension Martletpb.TopResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__TopResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(203)
+      martlet_message_at(205)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -527,7 +527,7 @@ extension Martletpb.SlowRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SlowRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(193)
+      martlet_message_at(195)
     }
 
     /// The maximum number of requests to list, up to 1,000; 0 for 20.
@@ -596,7 +596,7 @@ extension Martletpb.SlowResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SlowResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(194)
+      martlet_message_at(196)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -725,7 +725,7 @@ extension Martletpb.SlowCall {
     @inlinable public init(raw: UnsafePointer<Martletpb__SlowCall>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(192)
+      martlet_message_at(194)
     }
 
     /// The time at which the request ended, in milliseconds since 1970.

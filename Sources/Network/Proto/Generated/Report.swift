@@ -1105,7 +1105,7 @@ extension Martletpb.Timings {
     @inlinable public init(raw: UnsafePointer<Martletpb__Timings>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(200)
+      martlet_message_at(202)
     }
 
     /// The number of measurements.
@@ -1299,7 +1299,7 @@ extension Martletpb.SpaceReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SpaceReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(195)
+      martlet_message_at(197)
     }
 
     /// The space of the current keys and values.
@@ -1677,7 +1677,7 @@ extension Martletpb.SafeguardsReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardsReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(181)
+      martlet_message_at(183)
     }
 
     /// The safeguards in effect, whether set by a flag or by a cluster setting.
@@ -1771,7 +1771,7 @@ extension Martletpb.SafeguardFlag {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardFlag>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(180)
+      martlet_message_at(182)
     }
 
     /// The flag's name without leading dashes, such as `audit-log`.
@@ -2276,7 +2276,7 @@ extension Martletpb.SetAsideReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetAsideReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(184)
+      martlet_message_at(186)
     }
 
     /// The name that `martletutl set-aside list` prints.

@@ -57,7 +57,7 @@ extension Martletpb.Setting {
     @inlinable public init(raw: UnsafePointer<Martletpb__Setting>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(191)
+      martlet_message_at(193)
     }
 
     /// The name of the setting's flag without leading dashes, such as `quota-backend-bytes`.
@@ -146,7 +146,7 @@ extension Martletpb.SetSettingRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetSettingRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(189)
+      martlet_message_at(191)
     }
 
     /// The name of the setting's flag without leading dashes, such as `quota-backend-bytes`.
@@ -226,7 +226,7 @@ extension Martletpb.SetSettingResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetSettingResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(190)
+      martlet_message_at(192)
     }
 
     /// Identifies the responding member and the state of its store.

@@ -416,6 +416,12 @@ package struct EnrollmentClient: Sendable {
   ) async throws(RPCError) -> Martletpb.IssueCertificateResponse {
     try await client.unary("/martletpb.Enrollment/IssueCertificate", request, options: options)
   }
+
+  package func renewCertificate(
+    _ request: Martletpb.RenewCertificateRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.RenewCertificateResponse {
+    try await client.unary("/martletpb.Enrollment/RenewCertificate", request, options: options)
+  }
 }
 
 /// Calls `grpc.health.v1.Health`.

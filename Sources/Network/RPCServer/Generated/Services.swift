@@ -375,6 +375,7 @@ package protocol EnrollmentService: CallService {
   func join(_ request: IncomingMessage<Martletpb.JoinRequest.View>, _ call: ServerCall)
   func invite(_ request: IncomingMessage<Martletpb.InviteRequest.View>, _ call: ServerCall)
   func issueCertificate(_ request: IncomingMessage<Martletpb.IssueCertificateRequest.View>, _ call: ServerCall)
+  func renewCertificate(_ request: IncomingMessage<Martletpb.RenewCertificateRequest.View>, _ call: ServerCall)
 }
 
 /// Hands the calls of `martletpb.Enrollment` to a service.
@@ -398,6 +399,7 @@ package struct EnrollmentDispatcher: ServiceDispatcher {
     case 1: service.join(try IncomingMessage(message, in: arena), call)
     case 2: service.invite(try IncomingMessage(message, in: arena), call)
     case 3: service.issueCertificate(try IncomingMessage(message, in: arena), call)
+    case 4: service.renewCertificate(try IncomingMessage(message, in: arena), call)
     default: preconditionFailure("no such call of method \(method)")
     }
   }

@@ -82,6 +82,7 @@ enum MethodAccess {
     "/martletpb.Permissions/Changes": .anybody,
     "/martletpb.Reports/ClusterReport": .user,
     "/martletpb.Enrollment/Authority": .anybody,
+    "/martletpb.Enrollment/RenewCertificate": .user,
     // The token in the request authorizes the call.
     "/martletpb.Enrollment/Join": .anybody,
   ]

@@ -129,7 +129,10 @@ extension RequestMethod {
     "Auth/RoleRevokePermission": [1: .text("role"), 2: .key(.read), 3: .rangeEnd],
     "Enrollment/Join": [2: .text("name"), 3: .text("peer_urls")],
     "Enrollment/Invite": [1: .number("ttl"), 2: .flag("read_replica")],
-    "Enrollment/IssueCertificate": [1: .text("target_user"), 3: .number("ttl")],
+    "Enrollment/IssueCertificate": [
+      1: .text("target_user"), 3: .number("ttl"), 4: .flag("no_renewal"),
+    ],
+    "Enrollment/RenewCertificate": [2: .flag("force")],
     "Credentials/Revoke": [
       1: .text("serial"), 2: .text("target_user"), 4: .id("token_id"), 5: .flag("all_tokens"),
       6: .flag("dry_run"),
@@ -151,5 +154,6 @@ extension RequestMethod {
     "Settings/SetSetting": [2: .message([2: .text("value")]), 3: .text("previous_value")],
     "Enrollment/Invite": [4: .id("token_id")],
     "Enrollment/IssueCertificate": [5: .text("serial")],
+    "Enrollment/RenewCertificate": [6: .text("serial")],
   ]
 }

@@ -235,6 +235,8 @@ let messageTypes: [(type: any Message.Type, descriptor: MessageDescriptor)] = [
   (Martletpb.PromoteResponse.self, Martletpb.PromoteResponse.View.descriptor),
   (Martletpb.RaftBatch.self, Martletpb.RaftBatch.View.descriptor),
   (Martletpb.RecoveryKey.self, Martletpb.RecoveryKey.View.descriptor),
+  (Martletpb.RenewCertificateRequest.self, Martletpb.RenewCertificateRequest.View.descriptor),
+  (Martletpb.RenewCertificateResponse.self, Martletpb.RenewCertificateResponse.View.descriptor),
   (Martletpb.ResolveMismatchRequest.self, Martletpb.ResolveMismatchRequest.View.descriptor),
   (Martletpb.ResolveMismatchResponse.self, Martletpb.ResolveMismatchResponse.View.descriptor),
   (Martletpb.RetireAuthoritiesRequest.self, Martletpb.RetireAuthoritiesRequest.View.descriptor),

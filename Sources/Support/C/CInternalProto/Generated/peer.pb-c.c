@@ -1546,7 +1546,7 @@ const ProtobufCMessageDescriptor martletpb__hash_at_index_response__descriptor =
   (ProtobufCMessageInit) martletpb__hash_at_index_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__delegated_request__field_descriptors[3] =
+static const ProtobufCFieldDescriptor martletpb__delegated_request__field_descriptors[4] =
 {
   {
     "actor",
@@ -1584,16 +1584,29 @@ static const ProtobufCFieldDescriptor martletpb__delegated_request__field_descri
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "renewal",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__DelegatedRequest, renewal),
+    &martletpb__renew_certificate_request__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__delegated_request__field_indices_by_name[] = {
   0,   /* field[0] = actor */
   2,   /* field[2] = certificate */
   1,   /* field[1] = invite */
+  3,   /* field[3] = renewal */
 };
 static const ProtobufCIntRange martletpb__delegated_request__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 3 }
+  { 0, 4 }
 };
 const ProtobufCMessageDescriptor martletpb__delegated_request__descriptor =
 {
@@ -1603,14 +1616,14 @@ const ProtobufCMessageDescriptor martletpb__delegated_request__descriptor =
   "Martletpb__DelegatedRequest",
   "martletpb",
   sizeof(Martletpb__DelegatedRequest),
-  3,
+  4,
   martletpb__delegated_request__field_descriptors,
   martletpb__delegated_request__field_indices_by_name,
   1,  martletpb__delegated_request__number_ranges,
   (ProtobufCMessageInit) martletpb__delegated_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__delegated_response__field_descriptors[2] =
+static const ProtobufCFieldDescriptor martletpb__delegated_response__field_descriptors[3] =
 {
   {
     "invite",
@@ -1636,15 +1649,28 @@ static const ProtobufCFieldDescriptor martletpb__delegated_response__field_descr
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "renewal",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__DelegatedResponse, renewal),
+    &martletpb__renew_certificate_response__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__delegated_response__field_indices_by_name[] = {
   1,   /* field[1] = certificate */
   0,   /* field[0] = invite */
+  2,   /* field[2] = renewal */
 };
 static const ProtobufCIntRange martletpb__delegated_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 2 }
+  { 0, 3 }
 };
 const ProtobufCMessageDescriptor martletpb__delegated_response__descriptor =
 {
@@ -1654,7 +1680,7 @@ const ProtobufCMessageDescriptor martletpb__delegated_response__descriptor =
   "Martletpb__DelegatedResponse",
   "martletpb",
   sizeof(Martletpb__DelegatedResponse),
-  2,
+  3,
   martletpb__delegated_response__field_descriptors,
   martletpb__delegated_response__field_indices_by_name,
   1,  martletpb__delegated_response__number_ranges,

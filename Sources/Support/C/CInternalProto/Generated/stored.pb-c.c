@@ -793,7 +793,7 @@ const ProtobufCMessageDescriptor martletpb__credential_receipt__descriptor =
   (ProtobufCMessageInit) martletpb__credential_receipt__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__credential_change__field_descriptors[13] =
+static const ProtobufCFieldDescriptor martletpb__credential_change__field_descriptors[14] =
 {
   {
     "ID",
@@ -951,6 +951,18 @@ static const ProtobufCFieldDescriptor martletpb__credential_change__field_descri
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "renewed",
+    14,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__CredentialChange, renewed),
+    &martletpb__certificate_record__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__credential_change__field_indices_by_name[] = {
   0,   /* field[0] = ID */
@@ -960,6 +972,7 @@ static const unsigned martletpb__credential_change__field_indices_by_name[] = {
   5,   /* field[5] = previous_epoch */
   4,   /* field[4] = previous_lineage */
   12,   /* field[12] = progress */
+  13,   /* field[13] = renewed */
   8,   /* field[8] = revoked_serial */
   10,   /* field[10] = revoked_token_ID */
   9,   /* field[9] = revoked_user */
@@ -970,7 +983,7 @@ static const unsigned martletpb__credential_change__field_indices_by_name[] = {
 static const ProtobufCIntRange martletpb__credential_change__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 13 }
+  { 0, 14 }
 };
 const ProtobufCMessageDescriptor martletpb__credential_change__descriptor =
 {
@@ -980,7 +993,7 @@ const ProtobufCMessageDescriptor martletpb__credential_change__descriptor =
   "Martletpb__CredentialChange",
   "martletpb",
   sizeof(Martletpb__CredentialChange),
-  13,
+  14,
   martletpb__credential_change__field_descriptors,
   martletpb__credential_change__field_indices_by_name,
   1,  martletpb__credential_change__number_ranges,

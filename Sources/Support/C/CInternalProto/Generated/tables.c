@@ -70,9 +70,9 @@ static const martlet_field fields_5[] = {  // etcdserverpb.InternalRaftRequest
   {2003, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[3], "featureLevel", 0},
   {2004, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {2005, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[0], "beginHistory", 0},
-  {2006, MARTLET_MESSAGE, 0, 0, &martlet_messages[185], "setLimit", 0},
+  {2006, MARTLET_MESSAGE, 0, 0, &martlet_messages[187], "setLimit", 0},
   {2020, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[33], "recordBackup", 0},
-  {2021, MARTLET_MESSAGE, 0, 0, &martlet_messages[189], "setSetting", 0},
+  {2021, MARTLET_MESSAGE, 0, 0, &martlet_messages[191], "setSetting", 0},
   {2022, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[38], "changeCredentials", 0},
   {9900, MARTLET_MESSAGE, 0, 0, &martlet_messages[51], "downgradeVersionTest", 0},
 };
@@ -258,8 +258,8 @@ static const martlet_field fields_31[] = {  // martletpb.AuthTable
 static const uint8_t lookup_31[] = {0, 1, 2, 3, 4, 5};
 
 static const martlet_field fields_32[] = {  // martletpb.BackupDescription
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "start", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "end", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "start", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "end", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "featureLevel", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "release", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
@@ -329,14 +329,15 @@ static const martlet_field fields_38[] = {  // martletpb.CredentialChange
   {5, MARTLET_STRING, 0, 0, NULL, "previousLineage", 0},
   {6, MARTLET_UINT64, 0, 0, NULL, "previousEpoch", 0},
   {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "certificates", 0},
-  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "token", 0},
+  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[203], "token", 0},
   {9, MARTLET_STRING, 0, 0, NULL, "revokedSerial", 0},
   {10, MARTLET_STRING, 0, 0, NULL, "revokedUser", 0},
   {11, MARTLET_UINT64, 0, 0, NULL, "revokedTokenID", 0},
   {12, MARTLET_BOOL, 0, 0, NULL, "revokesAllTokens", 0},
   {13, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[52], "progress", 0},
+  {14, MARTLET_MESSAGE, 0, 0, &martlet_messages[119], "renewed", 0},
 };
-static const uint8_t lookup_38[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
+static const uint8_t lookup_38[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14};
 
 static const martlet_field fields_39[] = {  // martletpb.CredentialReceipt
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
@@ -347,7 +348,7 @@ static const uint8_t lookup_39[] = {0, 1, 2};
 static const martlet_field fields_40[] = {  // martletpb.CredentialTable
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[112], "authorities", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "certificates", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[201], "tokens", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[203], "tokens", 0},
   {4, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[64], "users", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "requiresTokenRecords", 0},
   {6, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[52], "members", 0},
@@ -359,14 +360,16 @@ static const martlet_field fields_41[] = {  // martletpb.DelegatedRequest
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[104], "actor", 0},
   {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[130], "invite", 0},
   {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "certificate", 0},
+  {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[170], "renewal", 0},
 };
-static const uint8_t lookup_41[] = {0, 1, 2, 3};
+static const uint8_t lookup_41[] = {0, 1, 2, 3, 4};
 
 static const martlet_field fields_42[] = {  // martletpb.DelegatedResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[131], "invite", 0},
   {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[133], "certificate", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[171], "renewal", 0},
 };
-static const uint8_t lookup_42[] = {0, 1, 2};
+static const uint8_t lookup_42[] = {0, 1, 2, 3};
 
 static const martlet_field fields_43[] = {  // martletpb.HashAtIndexRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "index", 0},
@@ -447,7 +450,7 @@ static const uint8_t lookup_53[] = {0, 1, 2};
 
 static const martlet_field fields_55[] = {  // martletpb.MemberSettingsRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "version", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[191], "proposed", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[193], "proposed", 0},
 };
 static const uint8_t lookup_55[] = {0, 1, 2};
 
@@ -479,7 +482,7 @@ static const martlet_field fields_58[] = {  // martletpb.RaftBatch
 static const uint8_t lookup_58[] = {0, 1};
 
 static const martlet_field fields_59[] = {  // martletpb.SettingTable
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[191], "settings", 0},
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[193], "settings", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "version", 0},
 };
 static const uint8_t lookup_59[] = {0, 1, 2};
@@ -780,11 +783,11 @@ const martlet_message martlet_internal_messages[94] = {
   {&martletpb__check_setting_response__descriptor, fields_35, lookup_35, 2, 1},
   {&martletpb__cluster_state_request__descriptor, fields_36, lookup_36, 4, 3},
   {&martletpb__cluster_state_response__descriptor, fields_37, lookup_37, 81, 14},
-  {&martletpb__credential_change__descriptor, fields_38, lookup_38, 14, 13},
+  {&martletpb__credential_change__descriptor, fields_38, lookup_38, 15, 14},
   {&martletpb__credential_receipt__descriptor, fields_39, lookup_39, 3, 2},
   {&martletpb__credential_table__descriptor, fields_40, lookup_40, 8, 7},
-  {&martletpb__delegated_request__descriptor, fields_41, lookup_41, 4, 3},
-  {&martletpb__delegated_response__descriptor, fields_42, lookup_42, 3, 2},
+  {&martletpb__delegated_request__descriptor, fields_41, lookup_41, 5, 4},
+  {&martletpb__delegated_response__descriptor, fields_42, lookup_42, 4, 3},
   {&martletpb__hash_at_index_request__descriptor, fields_43, lookup_43, 4, 3},
   {&martletpb__hash_at_index_response__descriptor, fields_44, lookup_44, 5, 4},
   {&martletpb__holder__descriptor, fields_45, lookup_45, 5, 4},

@@ -1989,7 +1989,7 @@ const ProtobufCMessageDescriptor martletpb__member_credentials__descriptor =
   (ProtobufCMessageInit) martletpb__member_credentials__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__certificate_use__field_descriptors[4] =
+static const ProtobufCFieldDescriptor martletpb__certificate_use__field_descriptors[5] =
 {
   {
     "serial",
@@ -2039,17 +2039,30 @@ static const ProtobufCFieldDescriptor martletpb__certificate_use__field_descript
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "superseded",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__CertificateUse, superseded),
+    &martletpb__certificate_record__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__certificate_use__field_indices_by_name[] = {
   3,   /* field[3] = expired */
   2,   /* field[2] = is_connected */
   1,   /* field[1] = last_used */
   0,   /* field[0] = serial */
+  4,   /* field[4] = superseded */
 };
 static const ProtobufCIntRange martletpb__certificate_use__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 4 }
+  { 0, 5 }
 };
 const ProtobufCMessageDescriptor martletpb__certificate_use__descriptor =
 {
@@ -2059,7 +2072,7 @@ const ProtobufCMessageDescriptor martletpb__certificate_use__descriptor =
   "Martletpb__CertificateUse",
   "martletpb",
   sizeof(Martletpb__CertificateUse),
-  4,
+  5,
   martletpb__certificate_use__field_descriptors,
   martletpb__certificate_use__field_indices_by_name,
   1,  martletpb__certificate_use__number_ranges,

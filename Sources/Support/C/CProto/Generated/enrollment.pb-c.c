@@ -61,6 +61,18 @@ void   martletpb__issue_certificate_response__init
   static const Martletpb__IssueCertificateResponse init_value = MARTLETPB__ISSUE_CERTIFICATE_RESPONSE__INIT;
   *message = init_value;
 }
+void   martletpb__renew_certificate_request__init
+                     (Martletpb__RenewCertificateRequest         *message)
+{
+  static const Martletpb__RenewCertificateRequest init_value = MARTLETPB__RENEW_CERTIFICATE_REQUEST__INIT;
+  *message = init_value;
+}
+void   martletpb__renew_certificate_response__init
+                     (Martletpb__RenewCertificateResponse         *message)
+{
+  static const Martletpb__RenewCertificateResponse init_value = MARTLETPB__RENEW_CERTIFICATE_RESPONSE__INIT;
+  *message = init_value;
+}
 #define martletpb__authority_request__field_descriptors NULL
 #define martletpb__authority_request__field_indices_by_name NULL
 #define martletpb__authority_request__number_ranges NULL
@@ -554,7 +566,7 @@ const ProtobufCMessageDescriptor martletpb__invite_response__descriptor =
   (ProtobufCMessageInit) martletpb__invite_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__issue_certificate_request__field_descriptors[3] =
+static const ProtobufCFieldDescriptor martletpb__issue_certificate_request__field_descriptors[4] =
 {
   {
     "user",
@@ -592,16 +604,29 @@ static const ProtobufCFieldDescriptor martletpb__issue_certificate_request__fiel
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "forbids_renewal",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__IssueCertificateRequest, forbids_renewal),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__issue_certificate_request__field_indices_by_name[] = {
   2,   /* field[2] = TTL */
+  3,   /* field[3] = forbids_renewal */
   1,   /* field[1] = public_key */
   0,   /* field[0] = user */
 };
 static const ProtobufCIntRange martletpb__issue_certificate_request__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 3 }
+  { 0, 4 }
 };
 const ProtobufCMessageDescriptor martletpb__issue_certificate_request__descriptor =
 {
@@ -611,7 +636,7 @@ const ProtobufCMessageDescriptor martletpb__issue_certificate_request__descripto
   "Martletpb__IssueCertificateRequest",
   "martletpb",
   sizeof(Martletpb__IssueCertificateRequest),
-  3,
+  4,
   martletpb__issue_certificate_request__field_descriptors,
   martletpb__issue_certificate_request__field_indices_by_name,
   1,  martletpb__issue_certificate_request__number_ranges,
@@ -706,5 +731,159 @@ const ProtobufCMessageDescriptor martletpb__issue_certificate_response__descript
   martletpb__issue_certificate_response__field_indices_by_name,
   1,  martletpb__issue_certificate_response__number_ranges,
   (ProtobufCMessageInit) martletpb__issue_certificate_response__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__renew_certificate_request__field_descriptors[2] =
+{
+  {
+    "certificate",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__RenewCertificateRequest, certificate),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "force",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__RenewCertificateRequest, force),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__renew_certificate_request__field_indices_by_name[] = {
+  0,   /* field[0] = certificate */
+  1,   /* field[1] = force */
+};
+static const ProtobufCIntRange martletpb__renew_certificate_request__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor martletpb__renew_certificate_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.RenewCertificateRequest",
+  "RenewCertificateRequest",
+  "Martletpb__RenewCertificateRequest",
+  "martletpb",
+  sizeof(Martletpb__RenewCertificateRequest),
+  2,
+  martletpb__renew_certificate_request__field_descriptors,
+  martletpb__renew_certificate_request__field_indices_by_name,
+  1,  martletpb__renew_certificate_request__number_ranges,
+  (ProtobufCMessageInit) martletpb__renew_certificate_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__renew_certificate_response__field_descriptors[6] =
+{
+  {
+    "header",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__RenewCertificateResponse, header),
+    &etcdserverpb__response_header__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "certificate",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__RenewCertificateResponse, certificate),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "authority",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__RenewCertificateResponse, authority),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "retired_authorities",
+    4,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_BYTES,
+    offsetof(Martletpb__RenewCertificateResponse, n_retired_authorities),
+    offsetof(Martletpb__RenewCertificateResponse, retired_authorities),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "expires",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__RenewCertificateResponse, expires),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "serial",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__RenewCertificateResponse, serial),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__renew_certificate_response__field_indices_by_name[] = {
+  2,   /* field[2] = authority */
+  1,   /* field[1] = certificate */
+  4,   /* field[4] = expires */
+  0,   /* field[0] = header */
+  3,   /* field[3] = retired_authorities */
+  5,   /* field[5] = serial */
+};
+static const ProtobufCIntRange martletpb__renew_certificate_response__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 6 }
+};
+const ProtobufCMessageDescriptor martletpb__renew_certificate_response__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.RenewCertificateResponse",
+  "RenewCertificateResponse",
+  "Martletpb__RenewCertificateResponse",
+  "martletpb",
+  sizeof(Martletpb__RenewCertificateResponse),
+  6,
+  martletpb__renew_certificate_response__field_descriptors,
+  martletpb__renew_certificate_response__field_indices_by_name,
+  1,  martletpb__renew_certificate_response__number_ranges,
+  (ProtobufCMessageInit) martletpb__renew_certificate_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

@@ -249,7 +249,7 @@ static const uint8_t lookup_46[] = {0, 1, 2, 3};
 static const martlet_field fields_47[] = {  // etcdserverpb.DeleteRangeResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "deleted", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[206], "prevKvs", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[208], "prevKvs", 0},
 };
 static const uint8_t lookup_47[] = {0, 1, 2, 3};
 
@@ -462,7 +462,7 @@ static const uint8_t lookup_83[] = {0, 1, 2, 3, 4, 5, 6};
 
 static const martlet_field fields_84[] = {  // etcdserverpb.PutResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[206], "prevKv", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[208], "prevKv", 0},
 };
 static const uint8_t lookup_84[] = {0, 1, 2};
 
@@ -485,7 +485,7 @@ static const uint8_t lookup_85[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13
 
 static const martlet_field fields_86[] = {  // etcdserverpb.RangeResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[206], "kvs", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[208], "kvs", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "more", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "count", 0},
 };
@@ -593,7 +593,7 @@ static const martlet_field fields_101[] = {  // etcdserverpb.WatchResponse
   {5, MARTLET_INT64, 0, 0, NULL, "compactRevision", 0},
   {6, MARTLET_STRING, 0, 0, NULL, "cancelReason", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "fragment", 0},
-  {11, MARTLET_MESSAGE, 1, 0, &martlet_messages[205], "events", 0},
+  {11, MARTLET_MESSAGE, 1, 0, &martlet_messages[207], "events", 0},
 };
 static const uint8_t lookup_101[] = {0, 1, 2, 3, 4, 5, 6, 7, 0, 0, 0, 8};
 
@@ -681,7 +681,7 @@ static const uint8_t lookup_114[] = {0, 1, 2};
 static const martlet_field fields_115[] = {  // martletpb.BackupReport
   {1, MARTLET_STRING, 0, 0, NULL, "url", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isUploading", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "latest", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "latest", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "lagMilliseconds", 0},
   {5, MARTLET_STRING, 0, 0, NULL, "failure", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "needsBase", 0},
@@ -689,19 +689,19 @@ static const martlet_field fields_115[] = {  // martletpb.BackupReport
   {8, MARTLET_INT64, 0, 0, NULL, "heldBytesMax", 0},
   {9, MARTLET_UINT64, 0, 0, NULL, "keyFingerprint", 0},
   {10, MARTLET_INT64, 0, 0, NULL, "uploadIntervalMilliseconds", 0},
-  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[204], "verification", 0},
+  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[206], "verification", 0},
   {21, MARTLET_BOOL, 0, 0, NULL, "lacksKey", 0},
   {22, MARTLET_STRING, 0, 0, NULL, "keyProblem", 0},
   {23, MARTLET_BOOL, 0, 0, NULL, "hasWrongTarget", 0},
   {24, MARTLET_BOOL, 0, 0, NULL, "isDisplaced", 0},
   {25, MARTLET_UINT64, 0, 0, NULL, "lostKeyFingerprint", 0},
   {40, MARTLET_STRING, 0, 0, NULL, "renewalFailure", 0},
-  {41, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "earliest", 0},
+  {41, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "earliest", 0},
 };
 static const uint8_t lookup_115[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 0, 0, 0, 0, 0, 0, 0, 0, 0, 11, 12, 13, 14, 15, 16, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 17, 18};
 
 static const martlet_field fields_116[] = {  // martletpb.BackupVerification
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "position", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "position", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "baseIndex", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "limitation", 0},
@@ -749,8 +749,9 @@ static const martlet_field fields_121[] = {  // martletpb.CertificateUse
   {2, MARTLET_INT64, 0, 0, NULL, "lastUsed", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "isConnected", 0},
   {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[119], "expired", 0},
+  {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[119], "superseded", 0},
 };
-static const uint8_t lookup_121[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_121[] = {0, 1, 2, 3, 4, 5};
 
 static const martlet_field fields_122[] = {  // martletpb.ChangeOrigin
   {1, MARTLET_INT64, 0, 0, NULL, "time", 0},
@@ -768,7 +769,7 @@ static const martlet_field fields_124[] = {  // martletpb.ClusterReportResponse
   {6, MARTLET_BOOL, 0, 0, NULL, "isAuthEnabled", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "hasQuorum", 0},
   {8, MARTLET_BOOL, 0, 0, NULL, "awaitsSuccessor", 0},
-  {80, MARTLET_MESSAGE, 1, 0, &martlet_messages[191], "settings", 0},
+  {80, MARTLET_MESSAGE, 1, 0, &martlet_messages[193], "settings", 0},
   {81, MARTLET_BOOL, 0, 0, NULL, "isBackupPaused", 0},
   {90, MARTLET_MESSAGE, 0, 0, &martlet_messages[109], "authorities", 0},
 };
@@ -825,8 +826,9 @@ static const martlet_field fields_132[] = {  // martletpb.IssueCertificateReques
   {1, MARTLET_STRING, 0, 0, NULL, "user", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "publicKey", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
+  {4, MARTLET_BOOL, 0, 0, NULL, "forbidsRenewal", 0},
 };
-static const uint8_t lookup_132[] = {0, 1, 2, 3};
+static const uint8_t lookup_132[] = {0, 1, 2, 3, 4};
 
 static const martlet_field fields_133[] = {  // martletpb.IssueCertificateResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
@@ -895,7 +897,7 @@ static const uint8_t lookup_138[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10};
 
 static const martlet_field fields_139[] = {  // martletpb.LinkReport
   {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[200], "roundTrips", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[202], "roundTrips", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "failure", 0},
 };
 static const uint8_t lookup_139[] = {0, 1, 2, 3};
@@ -920,7 +922,7 @@ static const uint8_t lookup_143[] = {0, 1, 2, 3};
 
 static const martlet_field fields_145[] = {  // martletpb.ListSettingsResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[191], "settings", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[193], "settings", 0},
   {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[156], "members", 0},
   {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[161], "missing", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "isBackupPaused", 0},
@@ -929,7 +931,7 @@ static const uint8_t lookup_145[] = {0, 1, 2, 3, 4, 5};
 
 static const martlet_field fields_147[] = {  // martletpb.ListTokensResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[201], "tokens", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[203], "tokens", 0},
 };
 static const uint8_t lookup_147[] = {0, 1, 2};
 
@@ -1010,7 +1012,7 @@ static const martlet_field fields_155[] = {  // martletpb.MemberReport
   {14, MARTLET_STRING, 0, 0, NULL, "dataDirectory", 0},
   {15, MARTLET_STRING, 0, 0, NULL, "autoCompactionMode", 0},
   {16, MARTLET_MESSAGE, 0, 0, &martlet_messages[115], "backup", 0},
-  {17, MARTLET_MESSAGE, 0, 0, &martlet_messages[196], "standby", 0},
+  {17, MARTLET_MESSAGE, 0, 0, &martlet_messages[198], "standby", 0},
   {18, MARTLET_INT64, 0, 0, NULL, "auditLostLines", 0},
   {19, MARTLET_STRING, 0, 0, NULL, "auditFailure", 0},
   {40, MARTLET_STRING, 1, 0, NULL, "advertisedPeerURLs", 0},
@@ -1021,11 +1023,11 @@ static const martlet_field fields_155[] = {  // martletpb.MemberReport
   {45, MARTLET_BOOL, 0, 0, NULL, "runsInPod", 0},
   {46, MARTLET_STRING, 1, 0, NULL, "unservedClientURLs", 0},
   {50, MARTLET_STRING, 0, 0, NULL, "auditRotationFailure", 0},
-  {51, MARTLET_MESSAGE, 0, 0, &martlet_messages[181], "safeguards", 0},
+  {51, MARTLET_MESSAGE, 0, 0, &martlet_messages[183], "safeguards", 0},
   {60, MARTLET_MESSAGE, 0, 0, &martlet_messages[160], "mismatch", 0},
   {61, MARTLET_UINT64, 1, 0, NULL, "uncomparedIDs", 0},
   {70, MARTLET_MESSAGE, 0, 0, &martlet_messages[127], "divergence", 0},
-  {71, MARTLET_MESSAGE, 1, 0, &martlet_messages[184], "keptFiles", 0},
+  {71, MARTLET_MESSAGE, 1, 0, &martlet_messages[186], "keptFiles", 0},
   {80, MARTLET_MESSAGE, 0, 0, &martlet_messages[156], "settings", 0},
   {90, MARTLET_MESSAGE, 1, 0, &martlet_messages[121], "certificateUses", 0},
   {91, MARTLET_STRING, 0, 0, NULL, "credentialsFailure", 0},
@@ -1034,7 +1036,7 @@ static const martlet_field fields_155[] = {  // martletpb.MemberReport
   {111, MARTLET_UINT64, 0, 0, NULL, "recentCrashes", 0},
   {112, MARTLET_MESSAGE, 1, 0, &martlet_messages[129], "handshakeFailures", 0},
   {113, MARTLET_STRING, 1, 0, NULL, "failingTasks", 0},
-  {120, MARTLET_MESSAGE, 0, 0, &martlet_messages[195], "space", 0},
+  {120, MARTLET_MESSAGE, 0, 0, &martlet_messages[197], "space", 0},
   {121, MARTLET_MESSAGE, 0, 0, &martlet_messages[166], "progress", 0},
   {122, MARTLET_MESSAGE, 1, 0, &martlet_messages[150], "recentWarnings", 0},
   {123, MARTLET_STRING, 0, 0, NULL, "missingFile", 0},
@@ -1110,8 +1112,8 @@ static const uint8_t lookup_163[] = {0, 1, 2, 3};
 static const martlet_field fields_166[] = {  // martletpb.ProgressReport
   {1, MARTLET_STRING, 0, 0, NULL, "readiness", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "hasRead", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[200], "syncs", 0},
-  {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[200], "schedulingDelays", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[202], "syncs", 0},
+  {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[202], "schedulingDelays", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "timeouts", 0},
   {6, MARTLET_MESSAGE, 1, 0, &martlet_messages[139], "links", 0},
 };
@@ -1126,7 +1128,7 @@ static const uint8_t lookup_167[] = {0, 1, 2, 3};
 
 static const martlet_field fields_168[] = {  // martletpb.PromoteResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[196], "report", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[198], "report", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "revision", 0},
 };
 static const uint8_t lookup_168[] = {0, 1, 2, 3};
@@ -1138,43 +1140,59 @@ static const martlet_field fields_169[] = {  // martletpb.RecoveryKey
 };
 static const uint8_t lookup_169[] = {0, 1, 2, 3};
 
-static const martlet_field fields_170[] = {  // martletpb.ResolveMismatchRequest
-  {1, MARTLET_UINT64, 0, 0, NULL, "keptID", 0},
+static const martlet_field fields_170[] = {  // martletpb.RenewCertificateRequest
+  {1, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
+  {2, MARTLET_BOOL, 0, 0, NULL, "force", 0},
 };
-static const uint8_t lookup_170[] = {0, 1};
+static const uint8_t lookup_170[] = {0, 1, 2};
 
-static const martlet_field fields_171[] = {  // martletpb.ResolveMismatchResponse
+static const martlet_field fields_171[] = {  // martletpb.RenewCertificateResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_UINT64, 1, 0, NULL, "replacedIDs", 0},
+  {2, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
+  {3, MARTLET_STRING, 0, 0, NULL, "authority", 0},
+  {4, MARTLET_STRING, 1, 0, NULL, "retiredAuthorities", 0},
+  {5, MARTLET_INT64, 0, 0, NULL, "expires", 0},
+  {6, MARTLET_STRING, 0, 0, NULL, "serial", 0},
 };
-static const uint8_t lookup_171[] = {0, 1, 2};
+static const uint8_t lookup_171[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_172[] = {  // martletpb.RetireAuthoritiesRequest
-  {1, MARTLET_BOOL, 0, 0, NULL, "force", 0},
+static const martlet_field fields_172[] = {  // martletpb.ResolveMismatchRequest
+  {1, MARTLET_UINT64, 0, 0, NULL, "keptID", 0},
 };
 static const uint8_t lookup_172[] = {0, 1};
 
-static const martlet_field fields_173[] = {  // martletpb.RetireAuthoritiesResponse
+static const martlet_field fields_173[] = {  // martletpb.ResolveMismatchResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_UINT64, 1, 0, NULL, "replacedIDs", 0},
+};
+static const uint8_t lookup_173[] = {0, 1, 2};
+
+static const martlet_field fields_174[] = {  // martletpb.RetireAuthoritiesRequest
+  {1, MARTLET_BOOL, 0, 0, NULL, "force", 0},
+};
+static const uint8_t lookup_174[] = {0, 1};
+
+static const martlet_field fields_175[] = {  // martletpb.RetireAuthoritiesResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "authority", 0},
   {3, MARTLET_STRING, 1, 0, NULL, "excluded", 0},
 };
-static const uint8_t lookup_173[] = {0, 1, 2, 3};
+static const uint8_t lookup_175[] = {0, 1, 2, 3};
 
-static const martlet_field fields_174[] = {  // martletpb.RevisionAtRequest
+static const martlet_field fields_176[] = {  // martletpb.RevisionAtRequest
   {1, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "serializable", 0},
 };
-static const uint8_t lookup_174[] = {0, 1, 2};
+static const uint8_t lookup_176[] = {0, 1, 2};
 
-static const martlet_field fields_175[] = {  // martletpb.RevisionAtResponse
+static const martlet_field fields_177[] = {  // martletpb.RevisionAtResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "revision", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "earliestTime", 0},
 };
-static const uint8_t lookup_175[] = {0, 1, 2, 3};
+static const uint8_t lookup_177[] = {0, 1, 2, 3};
 
-static const martlet_field fields_176[] = {  // martletpb.RevokeRequest
+static const martlet_field fields_178[] = {  // martletpb.RevokeRequest
   {1, MARTLET_STRING, 0, 0, NULL, "serial", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "user", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
@@ -1182,113 +1200,113 @@ static const martlet_field fields_176[] = {  // martletpb.RevokeRequest
   {5, MARTLET_BOOL, 0, 0, NULL, "allTokens", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "dryRun", 0},
 };
-static const uint8_t lookup_176[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_178[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_177[] = {  // martletpb.RevokeResponse
+static const martlet_field fields_179[] = {  // martletpb.RevokeResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "certificates", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[201], "tokens", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[203], "tokens", 0},
   {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "derivedCertificates", 0},
-  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[201], "usedTokens", 0},
+  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[203], "usedTokens", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "includesCaller", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "includesRecoveryKey", 0},
 };
-static const uint8_t lookup_177[] = {0, 1, 2, 3, 4, 5, 6, 7};
+static const uint8_t lookup_179[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_178[] = {  // martletpb.RotateAuthoritiesRequest
+static const martlet_field fields_180[] = {  // martletpb.RotateAuthoritiesRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "isUrgent", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "publicKey", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "recoveryPublicKey", 0},
 };
-static const uint8_t lookup_178[] = {0, 1, 2, 3};
+static const uint8_t lookup_180[] = {0, 1, 2, 3};
 
-static const martlet_field fields_179[] = {  // martletpb.RotateAuthoritiesResponse
+static const martlet_field fields_181[] = {  // martletpb.RotateAuthoritiesResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "generation", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "authority", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "hasDiscardedRecoveryKey", 0},
 };
-static const uint8_t lookup_179[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_181[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_180[] = {  // martletpb.SafeguardFlag
+static const martlet_field fields_182[] = {  // martletpb.SafeguardFlag
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "value", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "digest", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "issued", 0},
   {5, MARTLET_INT64, 0, 0, NULL, "revokedCount", 0},
 };
-static const uint8_t lookup_180[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_182[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_181[] = {  // martletpb.SafeguardsReport
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[180], "flags", 0},
+static const martlet_field fields_183[] = {  // martletpb.SafeguardsReport
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[182], "flags", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "reloadFailure", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "keyFailure", 0},
   {4, MARTLET_STRING, 1, 0, NULL, "plainFiles", 0},
 };
-static const uint8_t lookup_181[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_183[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_183[] = {  // martletpb.ScrubResponse
+static const martlet_field fields_185[] = {  // martletpb.ScrubResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "verifiedBytes", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "damage", 0},
 };
-static const uint8_t lookup_183[] = {0, 1, 2, 3};
+static const uint8_t lookup_185[] = {0, 1, 2, 3};
 
-static const martlet_field fields_184[] = {  // martletpb.SetAsideReport
+static const martlet_field fields_186[] = {  // martletpb.SetAsideReport
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "reason", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "exposesData", 0},
 };
-static const uint8_t lookup_184[] = {0, 1, 2, 3};
+static const uint8_t lookup_186[] = {0, 1, 2, 3};
 
-static const martlet_field fields_185[] = {  // martletpb.SetLimitRequest
+static const martlet_field fields_187[] = {  // martletpb.SetLimitRequest
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[137], "limit", 0},
 };
-static const uint8_t lookup_185[] = {0, 1};
+static const uint8_t lookup_187[] = {0, 1};
 
-static const martlet_field fields_186[] = {  // martletpb.SetLimitResponse
+static const martlet_field fields_188[] = {  // martletpb.SetLimitResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[137], "limit", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "existed", 0},
 };
-static const uint8_t lookup_186[] = {0, 1, 2, 3};
+static const uint8_t lookup_188[] = {0, 1, 2, 3};
 
-static const martlet_field fields_187[] = {  // martletpb.SetRecoveryKeyRequest
+static const martlet_field fields_189[] = {  // martletpb.SetRecoveryKeyRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "publicKey", 0},
 };
-static const uint8_t lookup_187[] = {0, 1};
+static const uint8_t lookup_189[] = {0, 1};
 
-static const martlet_field fields_188[] = {  // martletpb.SetRecoveryKeyResponse
+static const martlet_field fields_190[] = {  // martletpb.SetRecoveryKeyResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
-static const uint8_t lookup_188[] = {0, 1};
+static const uint8_t lookup_190[] = {0, 1};
 
-static const martlet_field fields_189[] = {  // martletpb.SetSettingRequest
+static const martlet_field fields_191[] = {  // martletpb.SetSettingRequest
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "value", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "skipsChecks", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "flagOwner", 0},
 };
-static const uint8_t lookup_189[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_191[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_190[] = {  // martletpb.SetSettingResponse
+static const martlet_field fields_192[] = {  // martletpb.SetSettingResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[191], "setting", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[193], "setting", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "previousValue", 0},
 };
-static const uint8_t lookup_190[] = {0, 1, 2, 3};
+static const uint8_t lookup_192[] = {0, 1, 2, 3};
 
-static const martlet_field fields_191[] = {  // martletpb.Setting
+static const martlet_field fields_193[] = {  // martletpb.Setting
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "value", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "author", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "flagOwner", 0},
 };
-static const uint8_t lookup_191[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_193[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_192[] = {  // martletpb.SlowCall
+static const martlet_field fields_194[] = {  // martletpb.SlowCall
   {1, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "member", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "user", 0},
@@ -1303,22 +1321,22 @@ static const martlet_field fields_192[] = {  // martletpb.SlowCall
   {12, MARTLET_INT64, 0, 0, NULL, "nanoseconds", 0},
   {13, MARTLET_MESSAGE, 1, 0, &martlet_messages[117], "phases", 0},
 };
-static const uint8_t lookup_192[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
+static const uint8_t lookup_194[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
 
-static const martlet_field fields_193[] = {  // martletpb.SlowRequest
+static const martlet_field fields_195[] = {  // martletpb.SlowRequest
   {1, MARTLET_INT64, 0, 0, NULL, "limit", 0},
 };
-static const uint8_t lookup_193[] = {0, 1};
+static const uint8_t lookup_195[] = {0, 1};
 
-static const martlet_field fields_194[] = {  // martletpb.SlowResponse
+static const martlet_field fields_196[] = {  // martletpb.SlowResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[192], "calls", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[194], "calls", 0},
   {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[161], "missing", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "thresholdNanoseconds", 0},
 };
-static const uint8_t lookup_194[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_196[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_195[] = {  // martletpb.SpaceReport
+static const martlet_field fields_197[] = {  // martletpb.SpaceReport
   {1, MARTLET_INT64, 0, 0, NULL, "liveBytes", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "historyBytes", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "liveMemoryBytes", 0},
@@ -1327,12 +1345,12 @@ static const martlet_field fields_195[] = {  // martletpb.SpaceReport
   {6, MARTLET_INT64, 0, 0, NULL, "memoryBytesMax", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "isMemoryFull", 0},
 };
-static const uint8_t lookup_195[] = {0, 1, 2, 3, 4, 5, 6, 7};
+static const uint8_t lookup_197[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_196[] = {  // martletpb.StandbyReport
+static const martlet_field fields_198[] = {  // martletpb.StandbyReport
   {1, MARTLET_STRING, 0, 0, NULL, "url", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "applied", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "available", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "applied", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "available", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "listedMillisecondsAgo", 0},
   {5, MARTLET_STRING, 0, 0, NULL, "failure", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "pollIntervalMilliseconds", 0},
@@ -1340,15 +1358,15 @@ static const martlet_field fields_196[] = {  // martletpb.StandbyReport
   {8, MARTLET_BOOL, 0, 0, NULL, "needsReload", 0},
   {40, MARTLET_STRING, 0, 0, NULL, "renewalFailure", 0},
 };
-static const uint8_t lookup_196[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9};
+static const uint8_t lookup_198[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9};
 
-static const martlet_field fields_198[] = {  // martletpb.StandbyStatusResponse
+static const martlet_field fields_200[] = {  // martletpb.StandbyStatusResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[196], "report", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[198], "report", 0},
 };
-static const uint8_t lookup_198[] = {0, 1, 2};
+static const uint8_t lookup_200[] = {0, 1, 2};
 
-static const martlet_field fields_199[] = {  // martletpb.StreamPosition
+static const martlet_field fields_201[] = {  // martletpb.StreamPosition
   {1, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "term", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "revision", 0},
@@ -1356,18 +1374,18 @@ static const martlet_field fields_199[] = {  // martletpb.StreamPosition
   {5, MARTLET_UINT64, 0, 0, NULL, "hash", 0},
   {6, MARTLET_INT64, 1, 0, NULL, "clockSetbacks", 0},
 };
-static const uint8_t lookup_199[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_201[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_200[] = {  // martletpb.Timings
+static const martlet_field fields_202[] = {  // martletpb.Timings
   {1, MARTLET_UINT64, 0, 0, NULL, "count", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "totalMicroseconds", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "maxMicroseconds", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "slowCount", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "slowMicroseconds", 0},
 };
-static const uint8_t lookup_200[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_202[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_201[] = {  // martletpb.TokenRecord
+static const martlet_field fields_203[] = {  // martletpb.TokenRecord
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "issued", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "expires", 0},
@@ -1378,43 +1396,43 @@ static const martlet_field fields_201[] = {  // martletpb.TokenRecord
   {8, MARTLET_BOOL, 0, 0, NULL, "isUsed", 0},
   {9, MARTLET_STRING, 0, 0, NULL, "member", 0},
 };
-static const uint8_t lookup_201[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
+static const uint8_t lookup_203[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
 
-static const martlet_field fields_202[] = {  // martletpb.TopRequest
+static const martlet_field fields_204[] = {  // martletpb.TopRequest
   {1, MARTLET_ENUM, 0, 0, NULL, "by", 0},
   {2, MARTLET_ENUM, 0, 0, NULL, "order", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "limit", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "depth", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "combined", 0},
 };
-static const uint8_t lookup_202[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_204[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_203[] = {  // martletpb.TopResponse
+static const martlet_field fields_205[] = {  // martletpb.TopResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[149], "rows", 0},
   {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[149], "total", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "windowMilliseconds", 0},
   {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[161], "missing", 0},
 };
-static const uint8_t lookup_203[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_205[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_204[] = {  // martletpb.VerificationReport
+static const martlet_field fields_206[] = {  // martletpb.VerificationReport
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[116], "last", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "ageMilliseconds", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "intervalMilliseconds", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "doubt", 0},
   {5, MARTLET_UINT32, 0, 0, NULL, "failures", 0},
 };
-static const uint8_t lookup_204[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_206[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_205[] = {  // mvccpb.Event
+static const martlet_field fields_207[] = {  // mvccpb.Event
   {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[206], "kv", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[206], "prevKv", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[208], "kv", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[208], "prevKv", 0},
 };
-static const uint8_t lookup_205[] = {0, 1, 2, 3};
+static const uint8_t lookup_207[] = {0, 1, 2, 3};
 
-static const martlet_field fields_206[] = {  // mvccpb.KeyValue
+static const martlet_field fields_208[] = {  // mvccpb.KeyValue
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "createRevision", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "modRevision", 0},
@@ -1422,86 +1440,86 @@ static const martlet_field fields_206[] = {  // mvccpb.KeyValue
   {5, MARTLET_BYTES, 0, 0, NULL, "value", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_206[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_208[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_207[] = {  // v3electionpb.CampaignRequest
+static const martlet_field fields_209[] = {  // v3electionpb.CampaignRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "lease", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "value", 0},
 };
-static const uint8_t lookup_207[] = {0, 1, 2, 3};
+static const uint8_t lookup_209[] = {0, 1, 2, 3};
 
-static const martlet_field fields_208[] = {  // v3electionpb.CampaignResponse
+static const martlet_field fields_210[] = {  // v3electionpb.CampaignResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[209], "leader", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[211], "leader", 0},
 };
-static const uint8_t lookup_208[] = {0, 1, 2};
+static const uint8_t lookup_210[] = {0, 1, 2};
 
-static const martlet_field fields_209[] = {  // v3electionpb.LeaderKey
+static const martlet_field fields_211[] = {  // v3electionpb.LeaderKey
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "rev", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_209[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_211[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_210[] = {  // v3electionpb.LeaderRequest
+static const martlet_field fields_212[] = {  // v3electionpb.LeaderRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
 };
-static const uint8_t lookup_210[] = {0, 1};
+static const uint8_t lookup_212[] = {0, 1};
 
-static const martlet_field fields_211[] = {  // v3electionpb.LeaderResponse
+static const martlet_field fields_213[] = {  // v3electionpb.LeaderResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[206], "kv", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[208], "kv", 0},
 };
-static const uint8_t lookup_211[] = {0, 1, 2};
+static const uint8_t lookup_213[] = {0, 1, 2};
 
-static const martlet_field fields_212[] = {  // v3electionpb.ProclaimRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[209], "leader", 0},
+static const martlet_field fields_214[] = {  // v3electionpb.ProclaimRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[211], "leader", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "value", 0},
 };
-static const uint8_t lookup_212[] = {0, 1, 2};
+static const uint8_t lookup_214[] = {0, 1, 2};
 
-static const martlet_field fields_213[] = {  // v3electionpb.ProclaimResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-};
-static const uint8_t lookup_213[] = {0, 1};
-
-static const martlet_field fields_214[] = {  // v3electionpb.ResignRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[209], "leader", 0},
-};
-static const uint8_t lookup_214[] = {0, 1};
-
-static const martlet_field fields_215[] = {  // v3electionpb.ResignResponse
+static const martlet_field fields_215[] = {  // v3electionpb.ProclaimResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
 static const uint8_t lookup_215[] = {0, 1};
 
-static const martlet_field fields_216[] = {  // v3lockpb.LockRequest
+static const martlet_field fields_216[] = {  // v3electionpb.ResignRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[211], "leader", 0},
+};
+static const uint8_t lookup_216[] = {0, 1};
+
+static const martlet_field fields_217[] = {  // v3electionpb.ResignResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+};
+static const uint8_t lookup_217[] = {0, 1};
+
+static const martlet_field fields_218[] = {  // v3lockpb.LockRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_216[] = {0, 1, 2};
+static const uint8_t lookup_218[] = {0, 1, 2};
 
-static const martlet_field fields_217[] = {  // v3lockpb.LockResponse
+static const martlet_field fields_219[] = {  // v3lockpb.LockResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "key", 0},
 };
-static const uint8_t lookup_217[] = {0, 1, 2};
+static const uint8_t lookup_219[] = {0, 1, 2};
 
-static const martlet_field fields_218[] = {  // v3lockpb.UnlockRequest
+static const martlet_field fields_220[] = {  // v3lockpb.UnlockRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
 };
-static const uint8_t lookup_218[] = {0, 1};
+static const uint8_t lookup_220[] = {0, 1};
 
-static const martlet_field fields_219[] = {  // v3lockpb.UnlockResponse
+static const martlet_field fields_221[] = {  // v3lockpb.UnlockResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
-static const uint8_t lookup_219[] = {0, 1};
+static const uint8_t lookup_221[] = {0, 1};
 
-const unsigned martlet_message_count = 220;
+const unsigned martlet_message_count = 222;
 
-const martlet_message martlet_messages[220] = {
+const martlet_message martlet_messages[222] = {
   {&authpb__permission__descriptor, fields_0, lookup_0, 4, 3},
   {&authpb__role__descriptor, fields_1, lookup_1, 3, 2},
   {&authpb__user__descriptor, fields_2, lookup_2, 5, 4},
@@ -1623,7 +1641,7 @@ const martlet_message martlet_messages[220] = {
   {&martletpb__certificate_notice__descriptor, fields_118, lookup_118, 5, 4},
   {&martletpb__certificate_record__descriptor, fields_119, lookup_119, 10, 9},
   {&martletpb__certificate_report__descriptor, fields_120, lookup_120, 6, 5},
-  {&martletpb__certificate_use__descriptor, fields_121, lookup_121, 5, 4},
+  {&martletpb__certificate_use__descriptor, fields_121, lookup_121, 6, 5},
   {&martletpb__change_origin__descriptor, fields_122, lookup_122, 4, 3},
   {&martletpb__cluster_report_request__descriptor, NULL, NULL, 0, 0},
   {&martletpb__cluster_report_response__descriptor, fields_124, lookup_124, 91, 11},
@@ -1634,7 +1652,7 @@ const martlet_message martlet_messages[220] = {
   {&martletpb__handshake_failure__descriptor, fields_129, lookup_129, 3, 2},
   {&martletpb__invite_request__descriptor, fields_130, lookup_130, 3, 2},
   {&martletpb__invite_response__descriptor, fields_131, lookup_131, 5, 4},
-  {&martletpb__issue_certificate_request__descriptor, fields_132, lookup_132, 4, 3},
+  {&martletpb__issue_certificate_request__descriptor, fields_132, lookup_132, 5, 4},
   {&martletpb__issue_certificate_response__descriptor, fields_133, lookup_133, 6, 5},
   {&martletpb__join_request__descriptor, fields_134, lookup_134, 8, 7},
   {&martletpb__join_response__descriptor, fields_135, lookup_135, 9, 8},
@@ -1672,54 +1690,56 @@ const martlet_message martlet_messages[220] = {
   {&martletpb__promote_request__descriptor, fields_167, lookup_167, 4, 3},
   {&martletpb__promote_response__descriptor, fields_168, lookup_168, 4, 3},
   {&martletpb__recovery_key__descriptor, fields_169, lookup_169, 4, 3},
-  {&martletpb__resolve_mismatch_request__descriptor, fields_170, lookup_170, 2, 1},
-  {&martletpb__resolve_mismatch_response__descriptor, fields_171, lookup_171, 3, 2},
-  {&martletpb__retire_authorities_request__descriptor, fields_172, lookup_172, 2, 1},
-  {&martletpb__retire_authorities_response__descriptor, fields_173, lookup_173, 4, 3},
-  {&martletpb__revision_at_request__descriptor, fields_174, lookup_174, 3, 2},
-  {&martletpb__revision_at_response__descriptor, fields_175, lookup_175, 4, 3},
-  {&martletpb__revoke_request__descriptor, fields_176, lookup_176, 7, 6},
-  {&martletpb__revoke_response__descriptor, fields_177, lookup_177, 8, 7},
-  {&martletpb__rotate_authorities_request__descriptor, fields_178, lookup_178, 4, 3},
-  {&martletpb__rotate_authorities_response__descriptor, fields_179, lookup_179, 6, 5},
-  {&martletpb__safeguard_flag__descriptor, fields_180, lookup_180, 6, 5},
-  {&martletpb__safeguards_report__descriptor, fields_181, lookup_181, 5, 4},
+  {&martletpb__renew_certificate_request__descriptor, fields_170, lookup_170, 3, 2},
+  {&martletpb__renew_certificate_response__descriptor, fields_171, lookup_171, 7, 6},
+  {&martletpb__resolve_mismatch_request__descriptor, fields_172, lookup_172, 2, 1},
+  {&martletpb__resolve_mismatch_response__descriptor, fields_173, lookup_173, 3, 2},
+  {&martletpb__retire_authorities_request__descriptor, fields_174, lookup_174, 2, 1},
+  {&martletpb__retire_authorities_response__descriptor, fields_175, lookup_175, 4, 3},
+  {&martletpb__revision_at_request__descriptor, fields_176, lookup_176, 3, 2},
+  {&martletpb__revision_at_response__descriptor, fields_177, lookup_177, 4, 3},
+  {&martletpb__revoke_request__descriptor, fields_178, lookup_178, 7, 6},
+  {&martletpb__revoke_response__descriptor, fields_179, lookup_179, 8, 7},
+  {&martletpb__rotate_authorities_request__descriptor, fields_180, lookup_180, 4, 3},
+  {&martletpb__rotate_authorities_response__descriptor, fields_181, lookup_181, 6, 5},
+  {&martletpb__safeguard_flag__descriptor, fields_182, lookup_182, 6, 5},
+  {&martletpb__safeguards_report__descriptor, fields_183, lookup_183, 5, 4},
   {&martletpb__scrub_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__scrub_response__descriptor, fields_183, lookup_183, 4, 3},
-  {&martletpb__set_aside_report__descriptor, fields_184, lookup_184, 4, 3},
-  {&martletpb__set_limit_request__descriptor, fields_185, lookup_185, 2, 1},
-  {&martletpb__set_limit_response__descriptor, fields_186, lookup_186, 4, 3},
-  {&martletpb__set_recovery_key_request__descriptor, fields_187, lookup_187, 2, 1},
-  {&martletpb__set_recovery_key_response__descriptor, fields_188, lookup_188, 2, 1},
-  {&martletpb__set_setting_request__descriptor, fields_189, lookup_189, 5, 4},
-  {&martletpb__set_setting_response__descriptor, fields_190, lookup_190, 4, 3},
-  {&martletpb__setting__descriptor, fields_191, lookup_191, 6, 5},
-  {&martletpb__slow_call__descriptor, fields_192, lookup_192, 14, 13},
-  {&martletpb__slow_request__descriptor, fields_193, lookup_193, 2, 1},
-  {&martletpb__slow_response__descriptor, fields_194, lookup_194, 5, 4},
-  {&martletpb__space_report__descriptor, fields_195, lookup_195, 8, 7},
-  {&martletpb__standby_report__descriptor, fields_196, lookup_196, 41, 9},
+  {&martletpb__scrub_response__descriptor, fields_185, lookup_185, 4, 3},
+  {&martletpb__set_aside_report__descriptor, fields_186, lookup_186, 4, 3},
+  {&martletpb__set_limit_request__descriptor, fields_187, lookup_187, 2, 1},
+  {&martletpb__set_limit_response__descriptor, fields_188, lookup_188, 4, 3},
+  {&martletpb__set_recovery_key_request__descriptor, fields_189, lookup_189, 2, 1},
+  {&martletpb__set_recovery_key_response__descriptor, fields_190, lookup_190, 2, 1},
+  {&martletpb__set_setting_request__descriptor, fields_191, lookup_191, 5, 4},
+  {&martletpb__set_setting_response__descriptor, fields_192, lookup_192, 4, 3},
+  {&martletpb__setting__descriptor, fields_193, lookup_193, 6, 5},
+  {&martletpb__slow_call__descriptor, fields_194, lookup_194, 14, 13},
+  {&martletpb__slow_request__descriptor, fields_195, lookup_195, 2, 1},
+  {&martletpb__slow_response__descriptor, fields_196, lookup_196, 5, 4},
+  {&martletpb__space_report__descriptor, fields_197, lookup_197, 8, 7},
+  {&martletpb__standby_report__descriptor, fields_198, lookup_198, 41, 9},
   {&martletpb__standby_status_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__standby_status_response__descriptor, fields_198, lookup_198, 3, 2},
-  {&martletpb__stream_position__descriptor, fields_199, lookup_199, 7, 6},
-  {&martletpb__timings__descriptor, fields_200, lookup_200, 6, 5},
-  {&martletpb__token_record__descriptor, fields_201, lookup_201, 10, 9},
-  {&martletpb__top_request__descriptor, fields_202, lookup_202, 6, 5},
-  {&martletpb__top_response__descriptor, fields_203, lookup_203, 6, 5},
-  {&martletpb__verification_report__descriptor, fields_204, lookup_204, 6, 5},
-  {&mvccpb__event__descriptor, fields_205, lookup_205, 4, 3},
-  {&mvccpb__key_value__descriptor, fields_206, lookup_206, 7, 6},
-  {&v3electionpb__campaign_request__descriptor, fields_207, lookup_207, 4, 3},
-  {&v3electionpb__campaign_response__descriptor, fields_208, lookup_208, 3, 2},
-  {&v3electionpb__leader_key__descriptor, fields_209, lookup_209, 5, 4},
-  {&v3electionpb__leader_request__descriptor, fields_210, lookup_210, 2, 1},
-  {&v3electionpb__leader_response__descriptor, fields_211, lookup_211, 3, 2},
-  {&v3electionpb__proclaim_request__descriptor, fields_212, lookup_212, 3, 2},
-  {&v3electionpb__proclaim_response__descriptor, fields_213, lookup_213, 2, 1},
-  {&v3electionpb__resign_request__descriptor, fields_214, lookup_214, 2, 1},
-  {&v3electionpb__resign_response__descriptor, fields_215, lookup_215, 2, 1},
-  {&v3lockpb__lock_request__descriptor, fields_216, lookup_216, 3, 2},
-  {&v3lockpb__lock_response__descriptor, fields_217, lookup_217, 3, 2},
-  {&v3lockpb__unlock_request__descriptor, fields_218, lookup_218, 2, 1},
-  {&v3lockpb__unlock_response__descriptor, fields_219, lookup_219, 2, 1},
+  {&martletpb__standby_status_response__descriptor, fields_200, lookup_200, 3, 2},
+  {&martletpb__stream_position__descriptor, fields_201, lookup_201, 7, 6},
+  {&martletpb__timings__descriptor, fields_202, lookup_202, 6, 5},
+  {&martletpb__token_record__descriptor, fields_203, lookup_203, 10, 9},
+  {&martletpb__top_request__descriptor, fields_204, lookup_204, 6, 5},
+  {&martletpb__top_response__descriptor, fields_205, lookup_205, 6, 5},
+  {&martletpb__verification_report__descriptor, fields_206, lookup_206, 6, 5},
+  {&mvccpb__event__descriptor, fields_207, lookup_207, 4, 3},
+  {&mvccpb__key_value__descriptor, fields_208, lookup_208, 7, 6},
+  {&v3electionpb__campaign_request__descriptor, fields_209, lookup_209, 4, 3},
+  {&v3electionpb__campaign_response__descriptor, fields_210, lookup_210, 3, 2},
+  {&v3electionpb__leader_key__descriptor, fields_211, lookup_211, 5, 4},
+  {&v3electionpb__leader_request__descriptor, fields_212, lookup_212, 2, 1},
+  {&v3electionpb__leader_response__descriptor, fields_213, lookup_213, 3, 2},
+  {&v3electionpb__proclaim_request__descriptor, fields_214, lookup_214, 3, 2},
+  {&v3electionpb__proclaim_response__descriptor, fields_215, lookup_215, 2, 1},
+  {&v3electionpb__resign_request__descriptor, fields_216, lookup_216, 2, 1},
+  {&v3electionpb__resign_response__descriptor, fields_217, lookup_217, 2, 1},
+  {&v3lockpb__lock_request__descriptor, fields_218, lookup_218, 3, 2},
+  {&v3lockpb__lock_response__descriptor, fields_219, lookup_219, 3, 2},
+  {&v3lockpb__unlock_request__descriptor, fields_220, lookup_220, 2, 1},
+  {&v3lockpb__unlock_response__descriptor, fields_221, lookup_221, 2, 1},
 };

@@ -304,10 +304,11 @@ struct  Martletpb__DelegatedRequest
   Martletpb__Actor *actor;
   Martletpb__InviteRequest *invite;
   Martletpb__IssueCertificateRequest *certificate;
+  Martletpb__RenewCertificateRequest *renewal;
 };
 #define MARTLETPB__DELEGATED_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__delegated_request__descriptor) \
-    , NULL, NULL, NULL }
+    , NULL, NULL, NULL, NULL }
 
 
 struct  Martletpb__DelegatedResponse
@@ -315,10 +316,11 @@ struct  Martletpb__DelegatedResponse
   ProtobufCMessage base;
   Martletpb__InviteResponse *invite;
   Martletpb__IssueCertificateResponse *certificate;
+  Martletpb__RenewCertificateResponse *renewal;
 };
 #define MARTLETPB__DELEGATED_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__delegated_response__descriptor) \
-    , NULL, NULL }
+    , NULL, NULL, NULL }
 
 
 struct  Martletpb__MemberReportRequest

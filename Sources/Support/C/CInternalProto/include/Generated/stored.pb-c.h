@@ -174,10 +174,11 @@ struct  Martletpb__CredentialChange
   uint64_t revoked_token_id;
   protobuf_c_boolean revokes_all_tokens;
   Martletpb__MemberEpoch *progress;
+  Martletpb__CertificateRecord *renewed;
 };
 #define MARTLETPB__CREDENTIAL_CHANGE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__credential_change__descriptor) \
-    , 0, 0, NULL, NULL, {0,NULL}, 0, 0,NULL, NULL, {0,NULL}, {0,NULL}, 0, 0, NULL }
+    , 0, 0, NULL, NULL, {0,NULL}, 0, 0,NULL, NULL, {0,NULL}, {0,NULL}, 0, 0, NULL, NULL }
 
 
 struct  Martletpb__LimitTable

@@ -390,10 +390,11 @@ struct  Martletpb__CertificateUse
   int64_t last_used;
   protobuf_c_boolean is_connected;
   Martletpb__CertificateRecord *expired;
+  Martletpb__CertificateRecord *superseded;
 };
 #define MARTLETPB__CERTIFICATE_USE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__certificate_use__descriptor) \
-    , {0,NULL}, 0, 0, NULL }
+    , {0,NULL}, 0, 0, NULL, NULL }
 
 
 /* Martletpb__Actor methods */

@@ -26,6 +26,8 @@ typedef struct Martletpb__InviteRequest Martletpb__InviteRequest;
 typedef struct Martletpb__InviteResponse Martletpb__InviteResponse;
 typedef struct Martletpb__IssueCertificateRequest Martletpb__IssueCertificateRequest;
 typedef struct Martletpb__IssueCertificateResponse Martletpb__IssueCertificateResponse;
+typedef struct Martletpb__RenewCertificateRequest Martletpb__RenewCertificateRequest;
+typedef struct Martletpb__RenewCertificateResponse Martletpb__RenewCertificateResponse;
 
 
 /* --- enums --- */
@@ -128,10 +130,11 @@ struct  Martletpb__IssueCertificateRequest
   ProtobufCBinaryData user;
   ProtobufCBinaryData public_key;
   int64_t ttl;
+  protobuf_c_boolean forbids_renewal;
 };
 #define MARTLETPB__ISSUE_CERTIFICATE_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__issue_certificate_request__descriptor) \
-    , {0,NULL}, {0,NULL}, 0 }
+    , {0,NULL}, {0,NULL}, 0, 0 }
 
 
 struct  Martletpb__IssueCertificateResponse
@@ -146,6 +149,33 @@ struct  Martletpb__IssueCertificateResponse
 #define MARTLETPB__ISSUE_CERTIFICATE_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__issue_certificate_response__descriptor) \
     , NULL, {0,NULL}, {0,NULL}, 0, {0,NULL} }
+
+
+struct  Martletpb__RenewCertificateRequest
+{
+  ProtobufCMessage base;
+  ProtobufCBinaryData certificate;
+  protobuf_c_boolean force;
+};
+#define MARTLETPB__RENEW_CERTIFICATE_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__renew_certificate_request__descriptor) \
+    , {0,NULL}, 0 }
+
+
+struct  Martletpb__RenewCertificateResponse
+{
+  ProtobufCMessage base;
+  Etcdserverpb__ResponseHeader *header;
+  ProtobufCBinaryData certificate;
+  ProtobufCBinaryData authority;
+  size_t n_retired_authorities;
+  ProtobufCBinaryData *retired_authorities;
+  int64_t expires;
+  ProtobufCBinaryData serial;
+};
+#define MARTLETPB__RENEW_CERTIFICATE_RESPONSE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__renew_certificate_response__descriptor) \
+    , NULL, {0,NULL}, {0,NULL}, 0,NULL, 0, {0,NULL} }
 
 
 /* Martletpb__AuthorityRequest methods */
@@ -175,6 +205,12 @@ void   martletpb__issue_certificate_request__init
 /* Martletpb__IssueCertificateResponse methods */
 void   martletpb__issue_certificate_response__init
                      (Martletpb__IssueCertificateResponse         *message);
+/* Martletpb__RenewCertificateRequest methods */
+void   martletpb__renew_certificate_request__init
+                     (Martletpb__RenewCertificateRequest         *message);
+/* Martletpb__RenewCertificateResponse methods */
+void   martletpb__renew_certificate_response__init
+                     (Martletpb__RenewCertificateResponse         *message);
 /* --- per-message closures --- */
 
 typedef void (*Martletpb__AuthorityRequest_Closure)
@@ -204,6 +240,12 @@ typedef void (*Martletpb__IssueCertificateRequest_Closure)
 typedef void (*Martletpb__IssueCertificateResponse_Closure)
                  (const Martletpb__IssueCertificateResponse *message,
                   void *closure_data);
+typedef void (*Martletpb__RenewCertificateRequest_Closure)
+                 (const Martletpb__RenewCertificateRequest *message,
+                  void *closure_data);
+typedef void (*Martletpb__RenewCertificateResponse_Closure)
+                 (const Martletpb__RenewCertificateResponse *message,
+                  void *closure_data);
 
 /* --- services --- */
 
@@ -219,6 +261,8 @@ extern const ProtobufCMessageDescriptor martletpb__invite_request__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__invite_response__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__issue_certificate_request__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__issue_certificate_response__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__renew_certificate_request__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__renew_certificate_response__descriptor;
 
 PROTOBUF_C__END_DECLS
 
