@@ -2,7 +2,7 @@ import MartletJSON
 import MartletKeyTools
 import MartletProto
 
-/// The page's call about the limits of prefixes and users.
+/// The page's call about the limits of prefixes, users and roles.
 enum LimitMethods {
   private static let availability = Availability(subject: "Limits")
 
@@ -25,16 +25,17 @@ enum LimitMethods {
   }
 
   private static func json(_ use: Martletpb.LimitUse) -> JSONValue {
-    func pair(_ used: Int64, _ max: Int64) -> JSONValue {
-      ["used": .integer(used), "max": .integer(max)]
-    }
     let limit = use.limit ?? .init()
-    return [
-      "isUser": .bool(limit.subject == .user), "name": .bytes(limit.name),
-      "bytes": pair(use.bytes, limit.bytes), "keys": pair(use.keys, limit.keys),
-      "rate": pair(use.rate, limit.rate), "watches": pair(use.watches, limit.watches),
-      "rejections": .integer(use.rejections),
-    ]
+    let values: [JSONValue.Field] = limit.subject.resources.map { resource in
+      let pair: JSONValue = ["used": .integer(use[resource]), "max": .integer(limit[resource])]
+      return (resource.rawValue, pair)
+    }
+    return .object(
+      values + [
+        ("subject", .string(limit.subject.noun)), ("name", .bytes(limit.name)),
+        ("history", .integer(use.historyBytes)), ("rejections", .integer(use.rejections)),
+      ]
+    )
   }
 
   private static func json(_ member: Martletpb.MissingMember) -> JSONValue {

@@ -5,7 +5,7 @@ import MartletProto
 struct LimitStatus: Equatable, Sendable {
   /// Such as `prefix:/jobs/`.
   var name: String
-  /// `bytes`, `keys`, `rate` or `watches`.
+  /// The raw value of a `LimitResource`.
   var resource: String
   var used = 0.0
   var max = 0.0
@@ -23,6 +23,9 @@ extension LimitStatus {
     self.init(name: String(name), resource: String(parts[1]))
   }
 
+  /// A full prefix is the concern of its team, and leaves the cluster healthy for the others, unless it matches all keys.
+  fileprivate var severity: Problem.Severity { name == "prefix:" ? .warning : .note }
+
   /// The command that sets the limit of a prefix to twice its value, or twice its use if that is higher.
   fileprivate var raiseCommand: String {
     let prefix = String(name.dropFirst("prefix:".count))
@@ -39,13 +42,17 @@ extension ClusterView {
   private static let limitShareMax = 0.9
   private static let namedLimitsMax = 5
 
-  /// Only prefixes count: a user's rate and watches recover without an operator.
+  /// Only prefixes count: the use of a user or a role falls again without an operator.
   var limitProblems: [Problem] {
     let tight = limits.filter {
       ["bytes", "keys"].contains($0.resource) && $0.max > 0
         && $0.used >= $0.max * Self.limitShareMax
     }
-    .sorted { $0.used / $0.max > $1.used / $1.max }
+    .sorted {
+      ($0.severity == .warning ? 1 : 0, $0.used / $0.max) > (
+        $1.severity == .warning ? 1 : 0, $1.used / $1.max
+      )
+    }
     let list = Remedy(
       "Writes that would exceed it are rejected. See all limits:",
       "martletctl limit list"
@@ -59,7 +66,7 @@ extension ClusterView {
       ]
       return Problem(
         .limitNearlyReached,
-        .warning,
+        limit.severity,
         "\(name) uses \(percent) % of its limit of \(resource)",
         steps
       )
@@ -68,7 +75,7 @@ extension ClusterView {
       let further = Wording.count(tight.count - problems.count, "more limit")
       let verb = tight.count - problems.count == 1 ? "is" : "are"
       problems.append(
-        Problem(.limitNearlyReached, .warning, "\(further) \(verb) nearly reached", [list])
+        Problem(.limitNearlyReached, .note, "\(further) \(verb) nearly reached", [list])
       )
     }
     return problems

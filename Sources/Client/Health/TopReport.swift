@@ -12,6 +12,8 @@ package struct TopReport: Sendable {
   }
 
   package enum Order: String, CaseIterable, Sendable, Decodable {
+    /// All of the following together, and the leases of a user.
+    case load
     case requests
     case bytesIn = "bytes-in"
     case bytesOut = "bytes-out"
@@ -19,7 +21,7 @@ package struct TopReport: Sendable {
 
     fileprivate var message: Martletpb.TopRequest.Order {
       switch self {
-      case .requests: .requests
+      case .load, .requests: .requests
       case .bytesIn: .bytesIn
       case .bytesOut: .bytesOut
       case .time: .time
@@ -30,6 +32,7 @@ package struct TopReport: Sendable {
 
     package func value(of row: Martletpb.LoadRow) -> Int64 {
       switch self {
+      case .load: row.combined
       case .requests: row.requests
       case .bytesIn: row.bytesIn
       case .bytesOut: row.bytesOut
@@ -63,7 +66,13 @@ package struct TopReport: Sendable {
       limit: Int64,
       depth: Int64 = 0
     ) async throws(ClientError) -> Martletpb.TopResponse {
-      let request = Martletpb.TopRequest(by: by, order: order.message, limit: limit, depth: depth)
+      let request = Martletpb.TopRequest(
+        by: by,
+        order: order.message,
+        limit: limit,
+        depth: depth,
+        combined: order == .load
+      )
       return try await connection.call("Load/Top", request, isRead: true)
     }
     self.dimension = dimension
@@ -144,6 +153,7 @@ package struct TopReport: Sendable {
     ]
     return rates.map { ($0, .decimal($1, per: 1000)) } + [
       ("time", .decimal(row.time, per: 1_000_000)), ("watchers", .integer(row.watchers)),
+      ("leases", .integer(row.leases)),
     ]
   }
 }

@@ -108,7 +108,7 @@ extension MemberRuntime {
           registrar: context.registrar,
           load: loops.load,
           settings: settings,
-          limits: { [loops, context] in loops.limiter.list(in: context.store) }
+          limits: { [loops, context] in loops.limiter.list(at: context) }
         )
       )
       // Before the member is ready: it may need the defragmenter to free disk space first.

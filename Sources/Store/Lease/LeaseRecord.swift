@@ -1,4 +1,5 @@
 package import MartletBase
+package import MartletMVCC
 
 /// One lease in the table. What is marked with "Leader" is used only at the leader and means nothing
 /// elsewhere.
@@ -45,6 +46,8 @@ package struct StoredLease: Hashable, Sendable {
   package var remainingSeconds: Int64
   /// The log entry that granted it, which distinguishes it from an earlier lease with the same ID.
   package var grantedAt: LogIndex
+  /// The user who was granted it, from feature level 9.
+  package var owner: UserKey
 
   /// Numbers from here on are no entries: they distinguish leases that a member took over from etcd's database,
   /// which does not say when they were granted.
@@ -54,12 +57,14 @@ package struct StoredLease: Hashable, Sendable {
     id: LeaseID,
     grantedSeconds: Int64,
     remainingSeconds: Int64 = 0,
-    grantedAt: LogIndex
+    grantedAt: LogIndex,
+    owner: UserKey = .none
   ) {
     self.id = id
     self.grantedSeconds = grantedSeconds
     self.remainingSeconds = remainingSeconds
     self.grantedAt = grantedAt
+    self.owner = owner
   }
 
   /// Whether the lease was there when the entry `index` was applied.

@@ -1,4 +1,5 @@
 package import MartletBase
+package import MartletMVCC
 
 /// The result of a renewal.
 package enum LeaseRenewal: Equatable, Sendable {
@@ -29,6 +30,11 @@ package struct LeaseTimes: Equatable, Sendable {
 
 // These functions may be called on any thread.
 extension LeaseRegistry {
+  /// The number of leases that these users have together.
+  package func count(ownedBy users: [UserKey]) -> Int {
+    withState { state in users.reduce(0) { $0 + (state.countByOwner[$1] ?? 0) } }
+  }
+
   /// About how much memory the leases and their keys take.
   package var memoryBytes: Int { withState { $0.memoryBytes } }
 

@@ -1,6 +1,6 @@
 package import MartletBase
 import MartletInjection
-import MartletMVCC
+package import MartletMVCC
 import Synchronization
 
 /// The leases of a cluster and the keys that are attached to them.
@@ -41,6 +41,7 @@ extension LeaseRegistry {
   package func grant(
     _ lease: LeaseID,
     seconds: Int64,
+    to owner: UserKey = .none,
     at index: LogIndex,
     now: UInt64
   ) throws(LeaseError) -> StoredLease {
@@ -48,7 +49,12 @@ extension LeaseRegistry {
     guard seconds <= Self.secondsMax else { throw .timeToLiveTooLarge }
     return try withState { state throws(LeaseError) in
       guard state.slot(of: lease) == nil else { throw .exists }
-      let stored = StoredLease(id: lease, grantedSeconds: max(seconds, 1), grantedAt: index)
+      let stored = StoredLease(
+        id: lease,
+        grantedSeconds: max(seconds, 1),
+        grantedAt: index,
+        owner: owner
+      )
       let slot = state.add(stored)
       state.noteChange(slot)
       state.statistics.noteGrant(seconds: stored.grantedSeconds)

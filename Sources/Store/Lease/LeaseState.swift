@@ -1,4 +1,5 @@
 import MartletBase
+import MartletMVCC
 
 /// The state of a `LeaseRegistry`, which guards it with a lock and decides who may change what.
 struct LeaseState {
@@ -7,6 +8,8 @@ struct LeaseState {
   /// For look-ups only: a dictionary's order differs from process to process, and must not affect any
   /// output.
   private var slotOf: [LeaseID: UInt32] = [:]
+  /// The number of leases of each user who has any. For look-ups only, too.
+  private(set) var countByOwner: [UserKey: Int] = [:]
   let keys = KeyTable()
   var heap = LeaseHeap()
   /// Leases to be stored or removed from the store at the next flush; some may be named twice.
@@ -53,6 +56,7 @@ struct LeaseState {
       slots.append(record)
     }
     slotOf[stored.id] = slot
+    if stored.owner != .none { countByOwner[stored.owner, default: 0] += 1 }
     return slot
   }
 
@@ -64,6 +68,10 @@ struct LeaseState {
     slots[Int(slot)].keyCount = 0
     noteChange(slot)
     slotOf[slots[Int(slot)].stored.id] = nil
+    if ended.stored.owner != .none, let place = countByOwner.index(forKey: ended.stored.owner) {
+      countByOwner.values[place] -= 1
+      if countByOwner.values[place] == 0 { countByOwner.remove(at: place) }
+    }
     slots[Int(slot)].flags = []
     freeSlots.append(slot)
     return ended

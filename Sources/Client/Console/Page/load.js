@@ -43,14 +43,14 @@ function slowRequests({ requests, threshold_seconds: threshold }) {
 }
 
 export function open(main) {
-  const query = { by: "client", sort: "requests", depth: 2 };
+  const query = { by: "client", sort: "load", depth: 2 };
   const [top, slow] = [element("section", { id: "top" }), element("section", { id: "slow" })];
   const choices = dimensions.map((name) => element("button", { type: "button", onclick: () => { location.hash = `#/load/${name}`; } }, name));
   const select = (label, field, values, read = String) => element("label", {}, `${label} `,
     element("select", { id: field, onchange(event) { query[field] = read(event.target.value); load(); } },
       values.map(([value, text]) => element("option", { value, selected: value === query[field] }, text))));
   const depth = select("Depth", "depth", [1, 2, 3, 4].map((value) => [value, `${value}`]), Number);
-  const sort = select("Sort by", "sort", figures.filter(([, order]) => order).map(([heading, order]) => [order, heading]));
+  const sort = select("Sort by", "sort", [["load", "combined load"], ...figures.filter(([, order]) => order).map(([heading, order]) => [order, heading])]);
   const pause = button("Pause", () => {
     isPaused = !isPaused;
     pause.textContent = isPaused ? "Resume" : "Pause";
@@ -62,9 +62,10 @@ export function open(main) {
   let pending;
 
   function ranking(report) {
+    const shown = report.total.leases ? [...figures, ["leases", null, (row) => count(row.leases)]] : figures;
     const cells = (row, name) => [
       name, row.share === undefined ? "" : [element("meter", { value: row.share }), element("span", { className: "percent" }, `${Math.round(row.share * 100)}%`)],
-      ...figures.map(([, , cell]) => cell(row)),
+      ...shown.map(([, , cell]) => cell(row)),
     ];
     const rows = report.rows.flatMap((row) => {
       const connections = row.connections ?? [];
@@ -73,7 +74,7 @@ export function open(main) {
       return [cells(row, row.label ? quiet(row.label) : line(atob(row.name))), ...connections.map((one) => cells(one, line(atob(one.name), "part")))];
     });
     return table(`All members, in the last ${report.window_seconds.toFixed(0)} seconds`,
-      [report.by, ["share", "number"], ...figures.map(([heading]) => [heading, "number"])], [...rows, cells(report.total, element("b", {}, "total"))]);
+      [report.by, ["share", "number"], ...shown.map(([heading]) => [heading, "number"])], [...rows, cells(report.total, element("b", {}, "total"))]);
   }
 
   function stop() {

@@ -59,7 +59,7 @@ public struct ClusterLimits: Sendable {
     public var rateMax: Double?
     public var watches: Int64
     public var watchesMax: Int64?
-    /// Bytes of responses and watch events per second.
+    /// Bytes of responses and watch events per second; 0 without `readRateMax`.
     public var readRate: Int64
     public var readRateMax: Int64?
     /// Bytes of write requests per second.

@@ -193,14 +193,12 @@ extension ReplicaMachine {
         throw RequestError(error)
       }
     }
-    if isOverLimit { explainExceededLimit(to: request.handle) }
+    if isOverLimit { explainLastFailure(to: request.handle, store.reportExceededLimit) }
   }
 
-  /// Adds the limit's name to the `RequestError.limitExceeded` that is the call's latest response.
-  private func explainExceededLimit(to handle: RequestHandle) {
-    guard handle != .none, handle.loop < context.replies.count,
-      let text = store.reportExceededLimit()
-    else { return }
+  /// Adds details to the error that is the call's latest response, if a client of this member waits for it.
+  func explainLastFailure(to handle: RequestHandle, _ details: () -> String?) {
+    guard handle != .none, handle.loop < context.replies.count, let text = details() else { return }
     context.replies[handle.loop].explainLastFailure(text)
   }
 

@@ -12,12 +12,19 @@ extension ReplicaMachine {
 
   func applyLeaseGrant(_ request: InternalRequest, header: ResponseHeader) {
     guard let grant: Etcdserverpb.LeaseGrantRequest.View = decoded(request) else { return }
+    let hasOwner: Bool =
+      !request.username.isEmpty && !request.isNameBorrowed && tables.featureLevel >= .teams
+    if hasOwner, let limit = publisher.limits.exhaustedLimit(ofUser: request.username, leases) {
+      refuse(request.handle, .limitExceeded)
+      return explainLastFailure(to: request.handle) { limit.allowance(of: .leases) }
+    }
     reply(to: request.handle) { (reply: inout ByteWriter) throws(RequestError) in
       let granted: StoredLease
       do throws(LeaseError) {
         granted = try leases.grant(
           LeaseID(grant.id),
           seconds: grant.ttl,
+          to: hasOwner ? UserKey(request.username) : .none,
           at: context.index,
           now: now
         )

@@ -1,14 +1,16 @@
 package import MartletBase
 package import MartletLease
+import MartletMVCC
 package import MartletStorage
 
 // Leases in the store's metadata: one key for each, "lease." and the log index of its grant in 16
 // hexadecimal digits. So new leases are stored at the end, and those that expire together mostly lie
-// next to each other. The value is 24 bytes, little endian:
+// next to each other. The value is 24 or 32 bytes, little endian:
 //
 //     0   the lease's ID
 //     8   the time to live that was granted, in seconds
 //     16  the seconds left at the last checkpoint, 0 for none
+//     24  the owner's `UserKey`, if it has an owner (feature level 9)
 //
 // A flush writes only the leases that have changed. Their keys are not stored here, since each
 // key-value pair names its lease.
@@ -50,18 +52,21 @@ extension LeaseRegistry {
 
 extension StoredLease {
   private static let recordBytes = 24
+  private static let ownedRecordBytes = 32
 
   package func encoded() -> [UInt8] {
-    var writer = ByteWriter(capacity: Self.recordBytes)
+    var writer = ByteWriter(capacity: Self.ownedRecordBytes)
     writer.append(integer: id.rawValue.littleEndian)
     writer.append(integer: grantedSeconds.littleEndian)
     writer.append(integer: remainingSeconds.littleEndian)
+    if owner != .none { writer.append(integer: owner.rawValue.littleEndian) }
     return [UInt8](writer.bytes)
   }
 
   /// Reads a record; `key` is its key without the prefix.
   package init?(key: Substring, _ value: UnsafeRawBufferPointer) {
-    guard let grantedAt = UInt64(key, radix: 16), value.count == Self.recordBytes else {
+    let isOwned: Bool = value.count == Self.ownedRecordBytes
+    guard let grantedAt = UInt64(key, radix: 16), isOwned || value.count == Self.recordBytes else {
       return nil
     }
     func number(at offset: Int) -> Int64 {
@@ -71,7 +76,8 @@ extension StoredLease {
       id: LeaseID(number(at: 0)),
       grantedSeconds: number(at: 8),
       remainingSeconds: number(at: 16),
-      grantedAt: LogIndex(grantedAt)
+      grantedAt: LogIndex(grantedAt),
+      owner: isOwned ? UserKey(rawValue: UInt64(bitPattern: number(at: 24))) : .none
     )
   }
 }

@@ -1,15 +1,18 @@
 import MartletAuth
 
-/// Passes each version of the replicated tables on once: to the owner, and to the permission checks of later entries.
+/// Passes each version of the replicated tables on once: to the owner, and to the checks of permissions and limits of later entries.
 struct TablePublisher {
   var tablesChanged: (ReplicatedTables) -> Void = { _ in }
   var loggedIn: (LogIn, UInt64) -> Void = { _, _ in }
   /// The users' permissions as of the published version. Mutable because it caches them.
   var access: AccessChecker
+  /// Mutable for the same reason.
+  var limits: LimitScopes
   private var version: Int
 
   init(_ tables: ReplicatedTables) {
     access = AccessChecker(tables.auth)
+    limits = LimitScopes(tables.limits, tables.auth)
     version = tables.version
   }
 
@@ -19,6 +22,7 @@ struct TablePublisher {
     version = tables.version
     assert(tables.findFault() == nil, tables.findFault() ?? "")
     access.update(tables.auth)
+    limits = LimitScopes(tables.limits, tables.auth)
     tablesChanged(tables)
   }
 }

@@ -327,9 +327,9 @@ groups:
 
   - name: martlet-limits
     rules:
-      # By job, because all members have the same sums. A user's rate is at its limit in every burst.
+      # By job, because all members have the same sums. A user's rates are at their limits in every burst.
       - alert: MartletLimitNearlyReached
-        expr: max by (job, limit, resource) (martlet_limit_used{resource!="rate"} / martlet_limit_max) >= 0.9
+        expr: max by (job, limit, resource) (martlet_limit_used{resource!~".*rate"} / martlet_limit_max) >= 0.9
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -14,24 +14,28 @@ struct LoadText {
   private static let nameWidthWanted = 24
   /// The columns that a narrow screen omits, the least important first, with the order that needs each.
   private static let optionalColumns: [(heading: String, order: TopReport.Order?)] = [
-    ("EVENTS/S", .events), ("IN/S", .bytesIn), ("ERRORS/S", nil), ("WATCHERS", .watchers),
+    ("LEASES", nil), ("EVENTS/S", .events), ("IN/S", .bytesIn), ("ERRORS/S", nil),
+    ("WATCHERS", .watchers),
     ("WRITES/S", nil), ("OUT/S", .bytesOut), ("TIME/S", .time), ("REQUESTS/S", .requests),
   ]
 
   func table(_ report: TopReport) -> TextTable {
+    let hasLeases: Bool = report.total.leases > 0
     func cells(_ row: Martletpb.LoadRow, _ name: String) -> [String] {
       let bound = row.requestsError > row.requests / 100 ? "+" : ""
       return [
         "\(Int((report.share(of: row) * 100).rounded()))%", Self.rate(row.requests) + bound,
         Self.rate(row.writes), Self.rate(row.errors), ByteCount.text(max(0, row.bytesIn / 1000)),
         ByteCount.text(max(0, row.bytesOut / 1000)), Self.duration(microseconds: row.time),
-        "\(row.watchers)", Self.rate(row.events), name,
-      ]
+        "\(row.watchers)", Self.rate(row.events),
+      ] + (hasLeases ? ["\(row.leases)", name] : [name])
     }
-    var table = TextTable(headings: [
+    let figures: [String] = [
       "SHARE", "REQUESTS/S", "WRITES/S", "ERRORS/S", "IN/S", "OUT/S", "TIME/S", "WATCHERS",
-      "EVENTS/S", report.dimension.rawValue.uppercased(),
-    ])
+      "EVENTS/S",
+    ]
+    let subject: String = report.dimension.rawValue.uppercased()
+    var table = TextTable(headings: figures + (hasLeases ? ["LEASES", subject] : [subject]))
     for row in report.response.rows {
       table.rows.append(cells(row, report.label(of: row) ?? name(row.name)))
       let connections = report.heavyConnections(of: row)

@@ -6,21 +6,21 @@ import MartletServices
 extension MemberCollector {
   /// Has samples only for the values that are limited.
   var limitFamilies: [MetricFamily] {
-    let usage = loops.limiter.usage(in: member.store)
-    func samples(_ value: KeyPath<Limiter.Usage.Resource, Int64>) -> [MetricSample] {
+    let usage: [Limiter.Usage] = loops.limiter.usage(at: member)
+    func samples(_ value: (Limiter.Usage, LimitResource) -> Int64?) -> [MetricSample] {
       usage.flatMap { usage in
-        let label = usage.use.limit?.label ?? ""
-        return usage.resources.filter { $0.max > 0 }.flatMap {
-          $0[keyPath: value].labeled(["limit": label, "resource": $0.name])
+        let limit: Martletpb.Limit = usage.use.limit ?? .init()
+        return LimitResource.allCases.filter { limit[$0] > 0 }.flatMap {
+          (value(usage, $0) ?? 0).labeled(["limit": limit.label, "resource": $0.rawValue])
         }
       }
     }
     return [
-      .gauge("martlet_limit_used", samples(\.used))
-        .help("Use of each limit: bytes or keys of a prefix, or a user's rate or watches here."),
-      .gauge("martlet_limit_max", samples(\.max))
+      .gauge("martlet_limit_used", samples { $0.use[$1] })
+        .help("Use of each limit. Rates and watches are those of this member."),
+      .gauge("martlet_limit_max", samples { $0.use.limit?[$1] })
         .help("Value of each limit."),
-      .counter("martlet_limit_rejections_total", samples(\.rejections))
+      .counter("martlet_limit_rejections_total", samples { $0.rejections[$1] })
         .help("Number of requests to this member that a limit has rejected."),
     ]
   }

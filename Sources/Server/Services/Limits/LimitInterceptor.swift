@@ -1,136 +1,174 @@
+import MartletBase
 import MartletMVCC
 import MartletMember
 import MartletProto
 import MartletRPC
 import MartletRPCServer
 import MartletReplica
-import Synchronization
+import MartletThreads
 
-/// Enforces the users' limits of rate and watches on one event loop. Confined to that loop.
+/// Enforces the limits of users and roles on one event loop, except for that of leases, which the replica enforces. Confined to
+/// that loop.
+///
+/// The size of a response is not known in advance. So a user may read while the bytes read so far are within the limit, and
+/// then has to wait until that is so again. Writes follow the same rule, so that no request is too large to ever pass.
 final class LimitInterceptor: AdmittingInterceptor {
-  private final class User {
-    let name: [UInt8]
-    let watchesMax: Int64
-    let account: Limiter.Account
-    let overRate: RPCStatus
-    let overWatches: RPCStatus
-
-    init(_ limit: Martletpb.Limit, _ account: Limiter.Account) {
-      name = limit.name
-      watchesMax = limit.watches
-      self.account = account
-      let requests = limit.rate == 1 ? "1 request" : "\(limit.rate) requests"
-      let watches = limit.watches == 1 ? "1 watch" : "\(limit.watches) watches"
-      overRate = RPCStatus(
-        .limitExceeded,
-        details: "\(limit.label) allows \(requests)\(StatusKind.rateExceeded.text)"
-      )
-      overWatches = RPCStatus(.limitExceeded, details: "\(limit.label) allows \(watches)")
-    }
-  }
+  private typealias Rule = LimitedUsers.Rule
 
   /// Beyond this number, rejections are sent at once.
-  private static let delayedMax = 4096
+  private static let delayedMax: Int = 4096
 
   private let limiter: Limiter
-  private let limits: PublishedLimits
-  /// The version of `limits` that `users` belongs to.
-  private var version = -1
-  /// In the order of their names.
-  private var users: ContiguousArray<User> = []
-  private var delayedCount = 0
+  private let users: LimitedUsers
+  /// Whether a user with a limit has ever sent a request. Until then, the end of a request needs no work.
+  @exclusivity(unchecked) private var hasSeenLimitedUser: Bool = false
+  private var delayedCount: Int = 0
   /// Watches that are admitted and counted, but not open yet. Counting them later would let two loops admit the last one.
-  private var reservations: [(request: ObjectIdentifier, user: [UInt8])] = []
+  private var reservations: [(request: ObjectIdentifier, user: UserKey)] = []
+  /// The bytes of long responses in progress that were charged before their requests end.
+  private var charged: [ObjectIdentifier: Int] = [:]
 
   init(_ limiter: Limiter, _ shared: MemberContext) {
     self.limiter = limiter
-    limits = shared.store.limits
+    users = LimitedUsers(limiter, shared.store.limits, shared.auth)
   }
 
+  /// Lets a change of the limits reach the watches of a loop that gets no requests. Call it regularly.
+  func refresh() { users.refresh() }
+
+  // MARK: Requests
+
   func admit(_ request: ClientRequest) -> RPCStatus? {
-    if limits.version != version { reload() }
-    guard !users.isEmpty, let user = find(request.user), !Self.isExempt(request) else { return nil }
-    // A v2 watch is a poll, which its client repeats for every event.
-    let isInBurst =
-      request.kind == .watch && request.api != .v2
-      && user.account.watchBurst.admit(at: request.time)
-    guard isInBurst || user.account.rate.admit(at: request.time) else {
-      user.account.rateRejections.add(1, ordering: .relaxed)
-      if delayedCount < Self.delayedMax {
-        request.rejectionDelayNanoseconds = user.account.rate.rejectionDelay(at: request.time)
-        if request.rejectionDelayNanoseconds > 0 { delayedCount += 1 }
+    guard let user = users.find(request.user) else { return nil }
+    hasSeenLimitedUser = true
+    if !request.isExemptFromLimits {
+      for rule in user.rules {
+        if let resource = exceededRate(of: rule, by: request) {
+          return rejectLater(request, rule, resource)
+        }
       }
-      return user.overRate
     }
-    guard request.kind == .watch, user.watchesMax > 0 else { return nil }
-    guard limiter.addWatch(of: user.name, countMax: user.watchesMax) else {
-      user.account.watchRejections.add(1, ordering: .relaxed)
-      return user.overWatches
+    if request.kind == .write || request.kind == .delete {
+      for rule in user.rules { rule.account.bytesWritten.charge(request.bytesIn, at: request.time) }
     }
-    reservations.append((ObjectIdentifier(request), user.name))
-    return nil
+    return request.kind == .watch ? reserveWatch(request, user) : nil
+  }
+
+  /// Takes a token of the rate of requests, unless it returns a resource.
+  private func exceededRate(of rule: Rule, by request: ClientRequest) -> LimitResource? {
+    let account: LimitAccount = rule.account
+    let now: UInt64 = request.time
+    if request.kind == .write, account.bytesWritten.isOverdrawn(at: now) { return .writeRate }
+    if account.bytesRead.isOverdrawn(at: now), request.readsData { return .readRate }
+    // A v2 watch is a poll, which its client repeats for every event.
+    if request.kind == .watch, request.api != .v2, account.watchBurst.admit(at: now) { return nil }
+    return account.requests.admit(at: now) ? nil : .rate
+  }
+
+  private func rejectLater(
+    _ request: ClientRequest,
+    _ rule: Rule,
+    _ resource: LimitResource
+  ) -> RPCStatus {
+    if delayedCount < Self.delayedMax {
+      request.rejectionDelayNanoseconds = rule.account.requests.rejectionDelay(at: request.time)
+      if request.rejectionDelayNanoseconds > 0 { delayedCount += 1 }
+    }
+    return reject(rule, resource)
+  }
+
+  private func reject(_ rule: Rule, _ resource: LimitResource) -> RPCStatus {
+    rule.account.noteRejection(by: resource)
+    return Self.status(rule, resource)
+  }
+
+  private static func status(_ rule: Rule, _ resource: LimitResource) -> RPCStatus {
+    let suffix: String = resource.isPerSecond ? StatusKind.rateExceeded.text : ""
+    return RPCStatus(.limitExceeded, details: rule.limit.allowance(of: resource) + suffix)
   }
 
   func ended(_ request: ClientRequest) {
+    guard hasSeenLimitedUser else { return }
     if request.rejectionDelayNanoseconds > 0 { delayedCount -= 1 }
-    guard !reservations.isEmpty,
-      let position = reservations.firstIndex(where: { $0.request == ObjectIdentifier(request) })
-    else { return }
-    limiter.removeWatch(of: reservations.remove(at: position).user)
+    let id = ObjectIdentifier(request)
+    if let position = reservations.firstIndex(where: { $0.request == id }) {
+      limiter.removeWatch(of: reservations.remove(at: position).user)
+    }
+    let paid: Int = charged.isEmpty ? 0 : charged.removeValue(forKey: id) ?? 0
+    let mayBeOverLeases: Bool = request.code == .resourceExhausted && !request.isRejected
+    guard users.limitsReads || mayBeOverLeases, let user = users.find(request.user) else { return }
+    if mayBeOverLeases {
+      let rule: Rule? = user.rules.first {
+        Self.status($0, .leases).message == request.errorMessage
+      }
+      rule?.account.noteRejection(by: .leases)
+    }
+    // The events of a gRPC watch are charged as they are sent.
+    guard request.readsData || request.api == .v2 else { return }
+    for limit in user.readLimits { limit.charge(max(0, request.bytesOut - paid), at: request.time) }
+  }
+
+  // MARK: Long responses and watch events
+
+  /// Charges `bytes` of the long response to a read before they are sent. Returns a rejection instead if they are the first, and
+  /// other responses have used up the limit since the request was admitted. Concurrent lists would otherwise all pass.
+  func admitResponse(bytes: Int, on call: ServerCall) -> RPCStatus? {
+    guard users.limitsReads, let request = call.clientRequest, request.isOpen, request.readsData,
+      let user = users.find(request.user)
+    else { return nil }
+    hasSeenLimitedUser = true
+    let now: UInt64 = MonotonicTime.now.nanoseconds
+    let id = ObjectIdentifier(request)
+    if charged[id] == nil,
+      let rule = user.rules.first(where: { $0.account.bytesRead.isOverdrawn(at: now) })
+    {
+      return reject(rule, .readRate)
+    }
+    charged[id, default: 0] += bytes
+    for limit in user.readLimits { limit.charge(bytes, at: now) }
+    return nil
+  }
+
+  /// Whether the events of a watch stream must wait, because its user has read too much. Clients would give up a cancelled watch.
+  @inline(__always)
+  func delaysEvents(on call: ServerCall) -> Bool {
+    users.limitsReads
+      && readLimits(of: call).contains { $0.isOverdrawn(at: MonotonicTime.now.nanoseconds) }
+  }
+
+  @inline(__always)
+  func chargeEvents(bytes: Int, on call: ServerCall) {
+    guard users.limitsReads else { return }
+    for limit in readLimits(of: call) { limit.charge(bytes, at: MonotonicTime.now.nanoseconds) }
+  }
+
+  private func readLimits(of call: ServerCall) -> [RateLimit] {
+    call.clientRequest.flatMap { users.find($0.user) }?.readLimits ?? []
+  }
+
+  // MARK: Open watches
+
+  private func reserveWatch(_ request: ClientRequest, _ user: LimitedUsers.User) -> RPCStatus? {
+    let rules: [Rule] = user.rules.filter { $0.limit.watches > 0 }
+    guard !rules.isEmpty else { return nil }
+    let key = UserKey(user.name)
+    let groups = rules.map { (users: users.users(of: $0.limit), countMax: $0.limit.watches) }
+    if let full = limiter.addWatch(of: key, within: groups) { return reject(rules[full], .watches) }
+    reservations.append((ObjectIdentifier(request), key))
+    return nil
   }
 
   func watchOpened(_ watch: ClientWatch) {
-    if let position = reservations.firstIndex(where: { $0.user == watch.user }) {
+    guard !watch.user.isEmpty else { return }
+    let key = UserKey(watch.user)
+    if let position = reservations.firstIndex(where: { $0.user == key }) {
       reservations.remove(at: position)
-    } else if !watch.user.isEmpty {
-      limiter.addWatch(of: watch.user)
+    } else {
+      limiter.addWatch(of: key)
     }
   }
 
   func watchClosed(_ watch: ClientWatch) {
-    if !watch.user.isEmpty { limiter.removeWatch(of: watch.user) }
-  }
-
-  /// The name in a login is not verified yet, and an administrator must always be able to change a limit.
-  /// Clients send health checks by themselves, while they are idle.
-  private static func isExempt(_ request: ClientRequest) -> Bool {
-    switch request.kind {
-    case .renewal, .login: true
-    case .delete: onlyDeletes(request)
-    case .administrative, .read:
-      request.method.nameBytes.starts(with: "Limits/".utf8)
-        || request.method.nameBytes.elementsEqual("Health/Check".utf8)
-    case .write, .watch: false
-    }
-  }
-
-  /// Whether a request that deletes and puts nothing also reads nothing. One read is allowed, as in Kubernetes' guarded
-  /// delete: that of the single key which the transaction would have deleted if its comparisons had held.
-  private static func onlyDeletes(_ request: ClientRequest) -> Bool {
-    let ranges = (0..<request.rangeCount).lazy.map { request.range(at: $0) }
-    guard let read = ranges.first(where: { $0.access == .read }) else { return true }
-    return read.branch == .failure && read.end.isEmpty
-      && ranges.count(where: { $0.access == .read }) == 1
-      && ranges.contains {
-        $0.access == .delete && $0.branch == .success && $0.end.isEmpty
-          && compareKeys($0.key, read.key) == 0
-      }
-  }
-
-  private func reload() {
-    version = limits.version
-    users = ContiguousArray(limiter.users(in: limits).map { User($0.limit, $0.account) })
-  }
-
-  private func find(_ name: UnsafeRawBufferPointer) -> User? {
-    var low = 0
-    var high = users.count
-    while low < high {
-      let middle = (low + high) / 2
-      let order = users[middle].name.withUnsafeBytes { compareKeys($0, name) }
-      if order == 0 { return users[middle] }
-      if order < 0 { low = middle + 1 } else { high = middle }
-    }
-    return nil
+    if !watch.user.isEmpty { limiter.removeWatch(of: UserKey(watch.user)) }
   }
 }

@@ -34,11 +34,13 @@ final class LimitService: LimitsService {
   func listLimits(_ request: IncomingMessage<Martletpb.ListLimitsRequest.View>, _ call: ServerCall)
   {
     let keys: [[UInt8]] = Martletpb.ListLimitsRequest(request.view).keys
+    var isRestricted: Bool = false
     let admission: PublishedAuth.Stamp? = loop.admit(call) { user in
-      keys.isEmpty
-        ? user.isRoot : keys.allSatisfy { key in key.withUnsafeBytes { user.permitsWriting($0) } }
+      isRestricted = !user.isRoot
+      return keys.allSatisfy { key in key.withUnsafeBytes { user.permitsWriting($0) } }
     }
     guard admission != nil else { return }
+    let viewer: AuthName? = isRestricted ? call.clientRequest.map { AuthName($0.user) } ?? [] : nil
     let loop = loop
     let id = call.id
     let limiter = limiter
@@ -49,14 +51,17 @@ final class LimitService: LimitsService {
       {
         return loop.calls.finishCall(id, RPCStatus(failure))
       }
-      var response = limiter.list(in: shared.store)
-      response.header = shared.responseHeader
-      if !keys.isEmpty {
+      var response = Martletpb.ListLimitsResponse(header: shared.responseHeader)
+      if keys.isEmpty {
+        let auth: AuthState = shared.auth.current
+        response.limits = limiter.list(at: shared).limits.filter { use in
+          viewer.map { use.limit?.concerns(user: $0, in: auth) == true } ?? true
+        }
+        if !response.limits.isEmpty { await LimitService.addPeers(to: &response, shared) }
+      } else {
         response.limits = LimitService.uses(in: shared.store, of: keys).map {
           .init(limit: $0.limit, bytes: Int64($0.used.bytes), keys: Int64($0.used.keys))
         }
-      } else if !response.limits.isEmpty {
-        await LimitService.addPeers(to: &response, shared)
       }
       loop.calls.respond(id, response)
     }
@@ -66,7 +71,7 @@ final class LimitService: LimitsService {
     store.prefixUses().filter { use in keys.contains { $0.starts(with: use.limit.name) } }
   }
 
-  /// Sums the rejections, and takes the rate and the watches of the busiest member.
+  /// Sums the rejections, and takes the rates and the watches of the busiest member.
   private static func addPeers(
     to response: inout Martletpb.ListLimitsResponse,
     _ shared: MemberContext
@@ -80,9 +85,36 @@ final class LimitService: LimitsService {
     let positions = Dictionary(uniqueKeysWithValues: labels)
     for use in shares.flatMap(\.1.limits) {
       guard let position = positions[use.limit?.label] else { continue }
-      response.limits[position].rate = max(response.limits[position].rate, use.rate)
-      response.limits[position].watches = max(response.limits[position].watches, use.watches)
+      for resource in LimitResource.allCases where resource.isPerSecond || resource == .watches {
+        response.limits[position][resource] = max(
+          response.limits[position][resource],
+          use[resource]
+        )
+      }
       response.limits[position].rejections &+= use.rejections
     }
+  }
+}
+
+extension Martletpb.Limit {
+  /// Whether this is the limit of the user, of one of its roles, or of a prefix that has keys within its permissions.
+  fileprivate func concerns(user: AuthName, in auth: AuthState) -> Bool {
+    let roles: [AuthName] = auth.user(user)?.roles ?? []
+    switch subject {
+    case .user: return name == user
+    case .role: return roles.contains(name)
+    default:
+      return roles.contains { role in
+        auth.role(role)?.permissions.contains { $0.overlaps(prefix: name) } == true
+      }
+    }
+  }
+}
+
+extension Permission {
+  fileprivate func overlaps(prefix: [UInt8]) -> Bool {
+    if key.starts(with: prefix) { return true }
+    return key.lexicographicallyPrecedes(prefix)
+      && (rangeEnd == [0] || prefix.lexicographicallyPrecedes(rangeEnd))
   }
 }

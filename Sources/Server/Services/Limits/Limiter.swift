@@ -1,119 +1,104 @@
+import MartletAuth
 import MartletBase
-package import MartletMVCC
+import MartletLease
+import MartletMVCC
+import MartletMember
 package import MartletProto
+import MartletReplica
 import MartletThreads
 import Synchronization
 
 /// The use of the limits on this member, which its event loops share. Thread-safe.
 package final class Limiter: Sendable {
-  /// One limit, with its use and this member's rejections for each resource.
+  /// One limit, with its use and this member's rejections.
   package struct Usage: Sendable {
-    package struct Resource: Sendable {
-      /// `bytes`, `keys`, `rate` or `watches`.
-      package var name: String
-      package var used: Int64
-      /// 0 means unlimited.
-      package var max: Int64
-      package var rejections: Int64
-    }
-
     package var use: Martletpb.LimitUse
-    package var resources: [Resource]
-  }
+    package var rejections: [LimitResource: Int64]
 
-  /// Lasts for as long as its user has a limit.
-  final class Account: Sendable {
-    private static let watchBurstMin: Int64 = 1000
-    private static let watchBurstSeconds: Int64 = 10
-
-    let rate = RateLimit()
-    /// A separate allowance for the creation of watches, because a client that reconnects creates all of its watches at
-    /// once, and etcd's clients give up those that are rejected.
-    let watchBurst = RateLimit(burstSeconds: Account.watchBurstSeconds)
-    let rateRejections = Atomic<Int64>(0)
-    let watchRejections = Atomic<Int64>(0)
-
-    func configure(_ limit: Martletpb.Limit) {
-      rate.set(perSecond: limit.rate)
-      let burst = max(limit.watches, Self.watchBurstMin)
-      watchBurst.set(perSecond: (burst - 1) / Self.watchBurstSeconds + 1)
+    fileprivate init(_ use: Martletpb.LimitUse, rejections: [LimitResource: Int64]) {
+      self.use = use
+      self.use.rejections = rejections.values.reduce(0, +)
+      self.rejections = rejections
     }
   }
 
-  typealias User = (limit: Martletpb.Limit, account: Account)
-
-  private let accounts = Mutex<[[UInt8]: Account]>([:])
+  /// By the labels of their limits.
+  private let accounts = Mutex<[String: LimitAccount]>([:])
   /// The open watches of all users, because a limit that is set later must count them.
-  private let watches = Mutex<[[UInt8]: Int64]>([:])
+  private let watches = Mutex<[UserKey: Int64]>([:])
 
   package init() {}
 
-  /// The users that have a limit now, in the order of their names.
-  func users(in limits: PublishedLimits) -> [User] {
+  /// The present limits, and the accounts of those of users and roles by their labels.
+  func current(_ limits: PublishedLimits) -> (LimitTable, [String: LimitAccount]) {
     accounts.withLock { accounts in
       // Read under the lock, so that an older table never replaces a newer one.
-      let users: [User] = limits.table.limits.filter { $0.subject == .user }.map {
-        ($0, accounts[$0.name] ?? Account())
+      let table: LimitTable = limits.table
+      var current: [String: LimitAccount] = [:]
+      for limit in table.limits where limit.subject != .prefix {
+        let label: String = limit.label
+        let account: LimitAccount = accounts[label] ?? LimitAccount()
+        account.configure(limit)
+        current[label] = account
       }
-      for (limit, account) in users { account.configure(limit) }
-      accounts = Dictionary(uniqueKeysWithValues: users.map { ($0.limit.name, $0.account) })
-      return users
+      accounts = current
+      return (table, current)
     }
   }
 
-  /// Counts a watch, unless the user has `countMax` already.
+  /// Counts a watch, unless one of the groups of users has its most already. Returns the position of that group.
   @discardableResult
-  func addWatch(of user: [UInt8], countMax: Int64 = .max) -> Bool {
+  func addWatch(of user: UserKey, within groups: [(users: [UserKey], countMax: Int64)] = []) -> Int?
+  {
     watches.withLock { watches in
-      let count = watches[user] ?? 0
-      guard count < countMax else { return false }
-      watches[user] = count + 1
-      return true
+      let full: Int? = groups.firstIndex { Self.sum(watches, of: $0.users) >= $0.countMax }
+      if full == nil { watches[user, default: 0] += 1 }
+      return full
     }
   }
 
-  func removeWatch(of user: [UInt8]) {
+  func removeWatch(of user: UserKey) {
     watches.withLock { watches in
-      let count = watches[user] ?? 0
+      let count: Int64 = watches[user] ?? 0
       watches[user] = count > 1 ? count - 1 : nil
     }
   }
 
+  private static func sum(_ counts: [UserKey: Int64], of users: [UserKey]) -> Int64 {
+    users.reduce(0) { $0 + (counts[$1] ?? 0) }
+  }
+
   /// All limits, prefixes first.
-  package func usage(in store: Store) -> [Usage] {
-    let now = MonotonicTime.now.nanoseconds
-    let ofUsers = users(in: store.limits).map { limit, account in
-      let rate = account.rate.rate(at: now)
-      let open = watches.withLock { $0[limit.name] ?? 0 }
-      let ofRate = account.rateRejections.load(ordering: .relaxed)
-      let ofWatches = account.watchRejections.load(ordering: .relaxed)
-      return Usage(
-        use: .init(limit: limit, rate: rate, watches: open, rejections: ofRate + ofWatches),
-        resources: [
-          .init(name: "rate", used: rate, max: limit.rate, rejections: ofRate),
-          .init(name: "watches", used: open, max: limit.watches, rejections: ofWatches),
-        ]
-      )
+  package func usage(at member: MemberContext) -> [Usage] {
+    let now: UInt64 = MonotonicTime.now.nanoseconds
+    let (table, accounts) = current(member.store.limits)
+    var scopes = LimitScopes(table, member.auth.current)
+    let ofUsers: [Usage] = table.limits.compactMap { limit in
+      guard let account = accounts[limit.label] else { return nil }
+      let users: [UserKey] = scopes.users(of: limit)
+      var use = Martletpb.LimitUse(limit: limit)
+      use.rate = account.requests.rate(at: now)
+      use.watches = watches.withLock { Self.sum($0, of: users) }
+      use.readRate = account.bytesRead.rate(at: now)
+      use.writeRate = account.bytesWritten.rate(at: now)
+      use.leases = Int64(member.leases.count(ownedBy: users))
+      return Usage(use, rejections: account.rejectionCounts)
     }
-    return store.prefixUses().map(Self.usage) + ofUsers
+    return member.store.prefixUses().map(Self.usage) + ofUsers
   }
 
   /// This member's share of `Limits.ListLimits`.
-  package func list(in store: Store) -> Martletpb.ListLimitsResponse {
-    Martletpb.ListLimitsResponse(limits: usage(in: store).map(\.use))
+  package func list(at member: MemberContext) -> Martletpb.ListLimitsResponse {
+    Martletpb.ListLimitsResponse(limits: usage(at: member).map(\.use))
   }
 
   private static func usage(of prefix: PrefixUse) -> Usage {
-    let bytes = Int64(prefix.used.bytes)
-    let keys = Int64(prefix.used.keys)
-    let ofBytes = Int64(prefix.rejections.bytes)
-    let ofKeys = Int64(prefix.rejections.keys)
+    var use = Martletpb.LimitUse(limit: prefix.limit)
+    use.bytes = Int64(prefix.used.bytes)
+    use.keys = Int64(prefix.used.keys)
     return Usage(
-      use: .init(limit: prefix.limit, bytes: bytes, keys: keys, rejections: ofBytes + ofKeys),
-      resources: [
-        .init(name: "bytes", used: bytes, max: prefix.limit.bytes, rejections: ofBytes),
-        .init(name: "keys", used: keys, max: prefix.limit.keys, rejections: ofKeys),
-      ]
+      use,
+      rejections: [.bytes: Int64(prefix.rejections.bytes), .keys: Int64(prefix.rejections.keys)]
     )
   }
 }

@@ -1,11 +1,11 @@
 import Synchronization
 
-/// The request rate of one user on this member, shared by its event loops. Thread-safe, and without locks.
+/// The rate of a user's requests or bytes on this member, shared by its event loops. Thread-safe, and without locks.
 ///
 /// A token bucket in the form of the generic cell rate algorithm: one number holds the time at which the bucket is full
 /// again. Times are nanoseconds of the monotonic clock.
 package final class RateLimit: Sendable {
-  /// The bucket holds the requests of this time.
+  /// The bucket holds the tokens of this time.
   private let burstNanoseconds: UInt64
   private static let second: UInt64 = 1_000_000_000
   /// Rejections are sent at this interval, after a burst of `promptRejections`.
@@ -13,8 +13,11 @@ package final class RateLimit: Sendable {
   private static let promptRejections: UInt64 = 20
   package static let delayMax: UInt64 = 1_000_000_000
 
-  /// The time per request; 0 without a limit.
-  private let interval = Atomic<UInt64>(0)
+  /// Bounds the wait after a large response under a tiny limit.
+  private static let debtNanosecondsMax: UInt64 = 3600 * second
+
+  /// Tokens per second; 0 without a limit.
+  private let limit = Atomic<UInt64>(0)
   private let fullAt = Atomic<UInt64>(0)
   /// When all rejections so far will have been sent, if there were no burst.
   private let rejectionsSentAt = Atomic<UInt64>(0)
@@ -27,22 +30,39 @@ package final class RateLimit: Sendable {
     burstNanoseconds = UInt64(burstSeconds) * Self.second
   }
 
-  /// 0 means unlimited.
+  /// 0 means unlimited. A new value fills the bucket, so that raising a limit helps at once.
   package func set(perSecond rate: Int64) {
-    interval.store(rate > 0 ? Self.second / UInt64(rate) : 0, ordering: .relaxed)
+    let new = UInt64(clamping: rate)
+    if limit.exchange(new, ordering: .relaxed) != new { fullAt.store(0, ordering: .relaxed) }
   }
 
   /// Takes a token if there is one.
   package func admit(at now: UInt64) -> Bool {
-    let interval = interval.load(ordering: .relaxed)
-    if interval > 0 {
+    let limit: UInt64 = limit.load(ordering: .relaxed)
+    if limit > 0 {
       let horizon = now + burstNanoseconds
-      guard Self.advance(fullAt, by: interval, from: now, upTo: horizon) != nil else {
+      guard Self.advance(fullAt, by: Self.second / limit, from: now, upTo: horizon) != nil else {
         return false
       }
     }
-    count(at: now)
+    count(1, at: now)
     return true
+  }
+
+  /// Takes `amount` tokens, even if there are fewer.
+  package func charge(_ amount: Int, at now: UInt64) {
+    let limit: UInt64 = limit.load(ordering: .relaxed)
+    if limit > 0 {
+      let time: Double = Double(amount) * Double(Self.second) / Double(limit)
+      let step = UInt64(min(time, Double(Self.debtNanosecondsMax)))
+      _ = Self.advance(fullAt, by: step, from: now, upTo: now + 2 * Self.debtNanosecondsMax)
+    }
+    count(UInt64(amount), at: now)
+  }
+
+  /// Whether `charge` has taken more tokens than there were, and they are not repaid yet.
+  package func isOverdrawn(at now: UInt64) -> Bool {
+    fullAt.load(ordering: .relaxed) > now + burstNanoseconds
   }
 
   /// How long to hold back a rejection. Occasional ones are sent at once. Those of a client that retries immediately are
@@ -59,14 +79,14 @@ package final class RateLimit: Sendable {
     return due > prompt ? due - prompt : 0
   }
 
-  /// Admitted requests per second, over the last one or two seconds.
+  /// The tokens taken per second, over the last one or two seconds.
   package func rate(at now: UInt64) -> Int64 {
     let start = windowStart.load(ordering: .relaxed)
     guard now >= start + Self.second else { return Int64(previousRate.load(ordering: .relaxed)) }
     return Int64(Self.rate(windowCount.load(ordering: .relaxed), in: now - start))
   }
 
-  private func count(at now: UInt64) {
+  private func count(_ amount: UInt64, at now: UInt64) {
     let start = windowStart.load(ordering: .relaxed)
     if now >= start + Self.second,
       windowStart.compareExchange(expected: start, desired: now, ordering: .relaxed).exchanged
@@ -74,12 +94,13 @@ package final class RateLimit: Sendable {
       let count = windowCount.exchange(0, ordering: .relaxed)
       previousRate.store(Self.rate(count, in: now - start), ordering: .relaxed)
     }
-    windowCount.add(1, ordering: .relaxed)
+    windowCount.add(amount, ordering: .relaxed)
   }
 
-  /// A window's requests all lie in its first second, so a long window means an idle user.
+  /// A window's tokens are all taken in its first second, so a long window means an idle user.
   private static func rate(_ count: UInt64, in nanoseconds: UInt64) -> UInt64 {
-    nanoseconds < 2 * second ? (count * second + nanoseconds / 2) / nanoseconds : 0
+    guard nanoseconds < 2 * second else { return 0 }
+    return UInt64((Double(count) * Double(second) / Double(nanoseconds)).rounded())
   }
 
   /// Moves `time`, which counts as at least `now`, ahead by `step` and returns it; nil if that would pass `horizon`.

@@ -4,7 +4,8 @@ package import MartletRPC
 /// A valid `TopRequest`, with its defaults filled in.
 package struct LoadQuery: Sendable {
   let by: Martletpb.TopRequest.Dimension
-  let order: Martletpb.TopRequest.Order
+  /// Nil for the combined load.
+  let order: Martletpb.TopRequest.Order?
   let limit: Int
   let depth: Int
 
@@ -27,7 +28,7 @@ package struct LoadQuery: Sendable {
       throw RPCStatus(.invalidArgument, "the depth must be between 0 and \(depths.max)")
     }
     by = request.by
-    order = request.order
+    order = request.combined ? nil : request.order
     limit = try Self.limit(request.limit)
     depth = request.depth == 0 ? depths.standard : Int(request.depth)
   }
@@ -55,8 +56,9 @@ package struct LoadRanking {
     windowMilliseconds = max(windowMilliseconds, share.windowMilliseconds)
   }
 
-  /// The first `limit` rows. The total's `requestsError` also covers the rows that are cut off.
-  package func response(order: Martletpb.TopRequest.Order, limit: Int) -> Martletpb.TopResponse {
+  /// The first `limit` rows. The total's `requestsError` also covers the rows that are cut off. Without `order`, the combined
+  /// load decides.
+  package func response(order: Martletpb.TopRequest.Order?, limit: Int) -> Martletpb.TopResponse {
     var ranked = rows.values.sorted { left, right in
       let one = (left[order], left.requests)
       let other = (right[order], right.requests)
@@ -101,11 +103,13 @@ extension Martletpb.LoadRow {
     time &+= other.time
     watchers &+= other.watchers
     events &+= other.events
+    leases &+= other.leases
     requestsError &+= other.requestsError
   }
 
-  fileprivate subscript(order: Martletpb.TopRequest.Order) -> Int64 {
-    switch order {
+  fileprivate subscript(order: Martletpb.TopRequest.Order?) -> Int64 {
+    guard let order else { return combined }
+    return switch order {
     case .bytesIn: bytesIn
     case .bytesOut: bytesOut
     case .time: time

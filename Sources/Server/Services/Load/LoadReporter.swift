@@ -1,4 +1,7 @@
+import MartletAuth
 import MartletBase
+import MartletLease
+import MartletMVCC
 import MartletMember
 import MartletMembership
 import MartletPeer
@@ -109,13 +112,11 @@ package final class LoadReporter: Sendable {
   ) async throws(RPCStatus) -> Martletpb.TopResponse {
     let query = try LoadQuery(request)
     // A source may be heavy in the sum without being among the first on any member.
-    let all = Martletpb.TopRequest(
-      by: request.by,
-      order: request.order,
-      limit: Int64(LoadQuery.rowsMax),
-      depth: request.depth
-    )
+    var unabridged: Martletpb.TopRequest = request
+    unabridged.limit = Int64(LoadQuery.rowsMax)
+    let all: Martletpb.TopRequest = unabridged
     var ranking = LoadRanking()
+    if query.by == .user { ranking.add(Self.leasesByUser(shared)) }
     ranking.add(try await memberTop(all))
     let (shares, missing) = await Self.fromPeers(shared) { (peer, options) async throws(RPCError) in
       try await peer.memberTop(all, options: options)
@@ -126,6 +127,18 @@ package final class LoadReporter: Sendable {
     response.header = shared.responseHeader
     response.missing = missing
     return response
+  }
+
+  /// All members have the same leases, so only the one that sums the shares adds them.
+  private static func leasesByUser(_ shared: MemberContext) -> Martletpb.TopResponse {
+    let rows: [Martletpb.LoadRow] = shared.auth.current.users.compactMap { user in
+      let count: Int = shared.leases.count(ownedBy: [UserKey(user.name)])
+      return count > 0 ? Martletpb.LoadRow(name: user.name, leases: Int64(count)) : nil
+    }
+    return Martletpb.TopResponse(
+      rows: rows,
+      total: .init(leases: rows.reduce(0) { $0 + $1.leases })
+    )
   }
 
   func clusterSlow(

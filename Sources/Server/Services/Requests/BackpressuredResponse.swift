@@ -67,6 +67,8 @@ final class BackpressuredResponse: @unchecked Sendable {
   /// The state of users and roles that admitted the call. It must still be current when the first piece is
   /// made, which pins the revision.
   private var stamp: PublishedAuth.Stamp?
+  /// False for the response to a change that is done.
+  private var mayBeRejected: Bool = true
   private var stall: Scheduled<Void>?
   /// The right to make the response. Each piece that waits for the client holds it as well.
   private var turn: ResponseScheduler.Turn?
@@ -114,6 +116,7 @@ final class BackpressuredResponse: @unchecked Sendable {
       stamp: stamp,
       source: source
     )
+    stream.mayBeRejected = !isDone
     let isTaken = responder.turns.enter(
       id,
       of: client,
@@ -162,6 +165,11 @@ final class BackpressuredResponse: @unchecked Sendable {
     if case .failed(let status) = step {
       return source.revocation == nil
         ? finish(call, status) : cutOff(call, status, .retainedTooMuch)
+    }
+    if mayBeRejected, let bytes = framing == .messages ? piece.count : length,
+      let rejection = responder.userLimits.admitResponse(bytes: bytes, on: call)
+    {
+      return finish(call, rejection)
     }
     let hasKeptUp: Bool = call.isWritable
     if let length { call.beginMessage(length: length) }

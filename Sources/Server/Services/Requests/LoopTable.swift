@@ -32,7 +32,9 @@ package final class LoopTable: ReplicaResults {
     settings: any MemberSettingSource,
     _ observations: CallObservationFactory
   ) async throws {
-    let new = server.loops.enumerated().map { RequestLoop(number: $0, shared: shared, calls: $1) }
+    let new = server.loops.enumerated().map {
+      RequestLoop(number: $0, shared: shared, calls: $1, limiter: limiter)
+    }
     loops.withLock { $0 = new }
     shared.auth.observe { [weak self] in
       for loop in self?.all ?? [] { loop.eventLoop.execute { loop.reviewAccess() } }
@@ -64,7 +66,7 @@ package final class LoopTable: ReplicaResults {
         calls.register(LockDispatcher(QueueLockService(server, waiting, loop)))
         calls.register(ElectionDispatcher(QueueElectionService(server, waiting, loop)))
         self.load.attach(to: loop)
-        calls.interceptors.add(LimitInterceptor(self.limiter, shared))
+        calls.interceptors.add(loop.limits)
         loop.start(health)
         observations.observe(calls)
       }.get()

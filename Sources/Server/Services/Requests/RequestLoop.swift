@@ -22,6 +22,7 @@ final class RequestLoop: @unchecked Sendable {
   /// Finds out which user makes a call, and what that user may do.
   let callers: CallerResolver
   let running: RunningCalls
+  let limits: LimitInterceptor
   let permissionFeed: PermissionFeed
   let proposals: ProposalSender
   let reads: ReadScheduler
@@ -37,7 +38,7 @@ final class RequestLoop: @unchecked Sendable {
   /// Only on the first event loop.
   private var schedulingProbe: SchedulingProbe?
 
-  init(number: Int, shared: MemberContext, calls: RPCServerLoop) {
+  init(number: Int, shared: MemberContext, calls: RPCServerLoop, limiter: Limiter) {
     eventLoop = calls.eventLoop
     self.shared = shared
     self.calls = calls
@@ -51,7 +52,8 @@ final class RequestLoop: @unchecked Sendable {
     )
     if number == 0 { schedulingProbe = SchedulingProbe(shared.metrics.recent, shared.logger) }
     permissionFeed = PermissionFeed(calls, shared.local)
-    responder = Responder(shared, calls)
+    limits = LimitInterceptor(limiter, shared)
+    responder = Responder(shared, calls, limits)
     reads = ReadScheduler(number, responder)
     proposals = ProposalSender(number, callers, responder)
     watchFeed = WatchFeed(eventLoop: eventLoop, statistics: shared.watchStatistics)
@@ -130,6 +132,7 @@ final class RequestLoop: @unchecked Sendable {
     let readiness: Readiness = shared.local.readiness
     health.follow(readiness)
     readinessGuard.noteProgress()
+    limits.refresh()
     if readiness == .lagging { sendClientsElsewhere() }
     // Not by `readiness`, because a member that lags may have lost its leader too.
     if !shared.status.hasLeader, shared.status.progress.isLeaderless { readinessGuard.endStreams() }

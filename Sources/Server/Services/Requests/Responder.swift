@@ -18,6 +18,7 @@ final class Responder: @unchecked Sendable {
   let shared: MemberContext
   let calls: RPCServerLoop
   let reader: StoreReader
+  let userLimits: LimitInterceptor
   /// Lets long responses take turns.
   let turns: ResponseScheduler
   /// Limits the log lines about responses that are cancelled for a slow client.
@@ -34,7 +35,8 @@ final class Responder: @unchecked Sendable {
   /// The divisor for the part of a connection's buffer that long answers may fill.
   private static let longAnswersShare = 4
 
-  init(_ shared: MemberContext, _ calls: RPCServerLoop) {
+  init(_ shared: MemberContext, _ calls: RPCServerLoop, _ userLimits: LimitInterceptor) {
+    self.userLimits = userLimits
     eventLoop = calls.eventLoop
     self.shared = shared
     self.calls = calls

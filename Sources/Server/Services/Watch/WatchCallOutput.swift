@@ -12,7 +12,7 @@ import NIOCore
 
 /// Sends the responses of a watch hub on their calls, and applies back-pressure: a call takes no more when
 /// its buffer is full, or when it has used its share of the bytes that all watch streams of the loop may
-/// buffer.
+/// buffer, or while its user is over a limit of bytes read.
 final class WatchCallOutput: WatchOutput {
   private let loop: RequestLoop
   /// Called on the event loop when a call takes more again for which the hub has called `notifyWhenWritable`.
@@ -58,6 +58,7 @@ final class WatchCallOutput: WatchOutput {
     guard let call = loop.calls.call(CallID(rawValue: stream)), !loop.calls.isShortOfMemory else {
       return false
     }
+    if loop.limits.delaysEvents(on: call) { return false }
     if isWithinShare(call) { return true }
     // A call that takes nothing although its buffer is empty has lost its stream.
     guard (1..<Self.deepBufferBytes).contains(call.bufferedBytes), mayBufferDeeply(call.id) else {
@@ -107,7 +108,7 @@ final class WatchCallOutput: WatchOutput {
     waiting = []
     for id in calls {
       guard let call = loop.calls.call(id) else { continue }
-      if isWithinShare(call) {
+      if isWithinShare(call), !loop.limits.delaysEvents(on: call) {
         becameWritable(id)
       } else {
         notifyWhenWritable(id.rawValue)
@@ -120,14 +121,14 @@ final class WatchCallOutput: WatchOutput {
     _ head: UnsafeRawBufferPointer,
     _ body: UnsafeRawBufferPointer
   ) {
-    call(of: stream)?.send { writer in
+    call(of: stream, sending: head.count + body.count)?.send { writer in
       writer.append(head)
       writer.append(body)
     }
   }
 
   func send(_ stream: UInt64, _ head: UnsafeRawBufferPointer, shared body: SharedBytes) {
-    call(of: stream)?.send(head: head, body: body)
+    call(of: stream, sending: head.count + body.count)?.send(head: head, body: body)
   }
 
   func messageBytesMax(of stream: UInt64) -> Int {
@@ -139,7 +140,7 @@ final class WatchCallOutput: WatchOutput {
   }
 
   func sendPart(_ stream: UInt64, _ part: SharedBytes) {
-    call(of: stream)?.sendPart(part)
+    call(of: stream, sending: part.count)?.sendPart(part)
   }
 
   func abort(_ stream: UInt64, because fault: WatchStreamFault) {
@@ -168,6 +169,13 @@ final class WatchCallOutput: WatchOutput {
     if let name = call.peerCommonName { fields["common-name"] = .string(name) }
     fields.addSuppressedCount(suppressed)
     loop.shared.logger.warning(message, metadata: fields)
+  }
+
+  @inline(__always)
+  private func call(of stream: UInt64, sending bytes: Int) -> ServerCall? {
+    guard let call = call(of: stream) else { return nil }
+    loop.limits.chargeEvents(bytes: bytes, on: call)
+    return call
   }
 
   /// Nil once the member has found damage. Its streams are about to end with UNAVAILABLE, after which clients resume

@@ -15,6 +15,8 @@ package struct LimitTable: Equatable, Sendable {
 
   /// Prefixes, then users, then roles, each in the order of their names.
   package private(set) var limits: [Martletpb.Limit] = []
+  /// Whether any limit has `leases`.
+  package private(set) var limitsLeases: Bool = false
 
   package init() {}
 
@@ -68,6 +70,7 @@ package struct LimitTable: Equatable, Sendable {
       limits.insert(limit, at: position)
     case (false, false): break
     }
+    limitsLeases = limit.leases > 0 || (limitsLeases && limits.contains { $0.leases > 0 })
     return limit
   }
 
@@ -132,6 +135,21 @@ extension Martletpb.Limit {
       }
     }
     return text
+  }
+
+  /// The beginning of a rejection's details, such as `role:shop allows 10 leases`.
+  package func allowance(of resource: LimitResource) -> String {
+    let (one, many): (String, String) =
+      switch resource {
+      case .bytes: ("byte", "bytes")
+      case .keys: ("key", "keys")
+      case .rate: ("request", "requests")
+      case .watches: ("watch", "watches")
+      case .readRate: ("byte read", "bytes read")
+      case .writeRate: ("byte written", "bytes written")
+      case .leases: ("lease", "leases")
+      }
+    return "\(label) allows \(self[resource]) \(self[resource] == 1 ? one : many)"
   }
 
   fileprivate func precedes(_ other: Self) -> Bool {

@@ -96,6 +96,7 @@ final class PrefixLedger {
 
   /// Records that a key has changed by `amount`.
   func add(_ amount: PrefixAmount, to key: UnsafeRawBufferPointer) {
+    guard amount != PrefixAmount() else { return }
     var position = longestPrefix(of: key)
     while position >= 0 {
       uses[position].used += amount
@@ -162,9 +163,7 @@ extension PrefixLedger {
   func reportViolation() -> String? {
     guard let (position, isOfKeys) = violation.take() else { return nil }
     uses[position].rejections += isOfKeys ? PrefixAmount(keys: 1) : PrefixAmount(bytes: 1)
-    let limit = uses[position].limit
-    let (most, unit) = isOfKeys ? (limit.keys, "key") : (limit.bytes, "byte")
-    return "\(limit.label) allows \(most) \(unit)\(most == 1 ? "" : "s")"
+    return uses[position].limit.allowance(of: isOfKeys ? .keys : .bytes)
   }
 }
 

@@ -11,8 +11,8 @@ enum LimitCommands {
   static let all = [
     Command(
       path: ["limit", "set"],
-      usage: "(--prefix <prefix> | --user <name>) [options]",
-      summary: "Limit the space of a prefix, or the requests and watches of a user",
+      usage: "(--prefix <prefix> | --user <name> | --role <name>) [options]",
+      summary: "Limit the space of a prefix, or the load of a user or a role",
       flags: subjectFlags + [
         Flag("allow-empty", .bool, "", "Treat an empty prefix as all keys"),
         Flag(
@@ -22,38 +22,47 @@ enum LimitCommands {
           "Size of the prefix's keys and values, such as 1GiB; 0 is unlimited"
         ),
         Flag("keys", .integer, "0", "Number of keys with the prefix; 0 is unlimited"),
+        Flag("rate", .integer, "0", "Requests per second on each member; 0 is unlimited"),
+        Flag("watches", .integer, "0", "Open watches on each member; 0 is unlimited"),
         Flag(
-          "rate",
-          .integer,
-          "0",
-          "The user's requests per second on each member; 0 is unlimited"
+          "read-rate",
+          .string,
+          "",
+          "Bytes read per second on each member, such as 10MB; 0 is unlimited"
         ),
-        Flag("watches", .integer, "0", "The user's open watches on each member; 0 is unlimited"),
+        Flag(
+          "write-rate",
+          .string,
+          "",
+          "Bytes written per second on each member, such as 1MB; 0 is unlimited"
+        ),
+        Flag("leases", .integer, "0", "Leases in the cluster; 0 is unlimited"),
       ],
       formats: .lists,
-      rewrite: { SubjectUser.mark($0, unless: ["prefix"]) },
+      rewrite: { SubjectUser.mark($0, unless: ["prefix", "role"]) },
       run: set
     ),
     Command(
       path: ["limit", "list"],
       usage: "",
-      summary: "List all limits with their use",
+      summary: "List the limits that concern you, with their use",
       formats: OutputFormat.Set(formats: [.simple, .json, .table]),
       run: list
     ),
     Command(
       path: ["limit", "remove"],
-      usage: "(--prefix <prefix> | --user <name>)",
-      summary: "Remove the limit of a prefix or a user",
+      usage: "(--prefix <prefix> | --user <name> | --role <name>)",
+      summary: "Remove the limit of a prefix, a user or a role",
       flags: subjectFlags,
       formats: .lists,
-      rewrite: { SubjectUser.mark($0, unless: ["prefix"]) },
+      rewrite: { SubjectUser.mark($0, unless: ["prefix", "role"]) },
       run: remove
     ),
   ]
 
   private static let subjectFlags = [
     Flag("prefix", .string, "", "The prefix of the keys"),
+    Flag("role", .string, "", "The role whose users share the limit"),
     Flag(
       SubjectUser.flag,
       .string,
@@ -71,35 +80,39 @@ enum LimitCommands {
     if limit.subject == .prefix, limit.name.isEmpty, !flags.bool("allow-empty") {
       throw Failure.badArguments("the prefix is empty").adding("use --allow-empty for all keys")
     }
-    let (own, other) =
-      limit.subject == .prefix
-      ? (["bytes", "keys"], ["rate", "watches"]) : (["rate", "watches"], ["bytes", "keys"])
-    if let name = other.first(where: flags.isSet) {
-      throw Failure.badArguments(
-        "--\(name) requires --\(limit.subject == .prefix ? "user" : "prefix")"
-      )
+    let own: [LimitResource] = limit.subject.resources
+    let given: [LimitResource] = LimitResource.allCases.filter { flags.isSet($0.rawValue) }
+    if let other = given.first(where: { !own.contains($0) }) {
+      let subjects: String = limit.subject == .prefix ? "--user or --role" : "--prefix"
+      throw Failure.badArguments("--\(other.rawValue) requires \(subjects)")
     }
-    guard own.contains(where: flags.isSet) else {
-      throw Failure.badArguments("limit set needs --\(own[0]) or --\(own[1])")
+    guard !given.isEmpty else {
+      let names: String = own.map { "--" + $0.rawValue }.joined(separator: " or ")
+      throw Failure.badArguments("limit set needs \(names)")
     }
-    func count(_ name: String) throws -> Int64 {
-      guard flags.integer(name) >= 0 else {
-        throw Failure.badArguments("--\(name) must not be negative")
-      }
-      return flags.isSet(name) ? flags.integer(name) : unchanged
+    for resource in own {
+      limit[resource] = given.contains(resource) ? try value(of: resource, invocation) : unchanged
     }
-    limit.keys = try count("keys")
-    limit.rate = try count("rate")
-    limit.watches = try count("watches")
-    guard let bytes = flags.isSet("bytes") ? ByteCount.parse(flags["bytes"]) : unchanged else {
-      throw Failure.badArguments("--bytes must be a size such as 1048576, 500MB or 1.5GiB")
-    }
-    limit.bytes = bytes
-    let result = try await change(limit, invocation).limit ?? limit
+    let response: Martletpb.SetLimitResponse = try await change(limit, invocation)
+    if let problem = response.omission(of: limit) { throw Failure(.error, problem) }
+    let result: Martletpb.Limit = response.limit ?? limit
     guard invocation.format != .json else { return printJSON(.object(fields(result))) }
-    let values = resources(Martletpb.LimitUse(limit: result)).filter { $0.max > 0 }
-    let text = values.map { "\($0.name) \($0.text($0.max))" }.joined(separator: ", ")
+    let text: String = limited(result).map { "\($0.rawValue) \(self.text(result[$0], $0, result))" }
+      .joined(separator: ", ")
     Streams.print("Limit of \(name(result, invocation)): \(text.isEmpty ? "none" : text)")
+  }
+
+  private static func value(of resource: LimitResource, _ invocation: Invocation) throws -> Int64 {
+    let flag: String = resource.rawValue
+    guard resource.isSize else {
+      let count: Int64 = invocation.flags.integer(flag)
+      guard count >= 0 else { throw Failure.badArguments("--\(flag) must not be negative") }
+      return count
+    }
+    guard let bytes = ByteCount.parse(invocation.flags[flag]) else {
+      throw Failure.badArguments("--\(flag) must be a size such as 1048576, 500MB or 1.5GiB")
+    }
+    return bytes
   }
 
   private static func remove(_ invocation: Invocation) async throws {
@@ -121,14 +134,20 @@ enum LimitCommands {
     guard invocation.format != .json else { return printJSON(.array(response.limits.map(json))) }
     var table = TextTable(headings: ["RESOURCE", "USED", "MAX", "USE", "REJECTED", "LIMIT"])
     for use in response.limits {
+      let limit: Martletpb.Limit = use.limit ?? .init()
       // The rejections belong to the whole limit, so only its first row has them.
-      for (row, resource) in resources(use).filter({ $0.max > 0 }).enumerated() {
+      for (row, resource) in limited(limit).enumerated() {
         table.rows.append([
-          resource.name, resource.text(resource.used), resource.text(resource.max),
-          "\(Int128(resource.used) * 100 / Int128(resource.max)) %",
-          row == 0 ? "\(use.rejections)" : "", name(use.limit ?? .init(), invocation),
+          resource.rawValue, text(use[resource], resource, limit),
+          text(limit[resource], resource, limit),
+          "\(Int128(use[resource]) * 100 / Int128(limit[resource])) %",
+          row == 0 ? "\(use.rejections)" : "", name(limit, invocation),
         ])
       }
+      guard use.historyBytes > 0 else { continue }
+      table.rows.append([
+        "history", text(use.historyBytes, .bytes, limit), "", "", "", name(limit, invocation),
+      ])
     }
     if invocation.format == .table { return Streams.print(table.text()) }
     let lines = table.rows.isEmpty ? ["No limits are set."] : LoadText.columns(table)
@@ -141,12 +160,14 @@ enum LimitCommands {
     guard invocation.arguments.isEmpty else {
       throw Failure.badArguments("\(command) command accepts no arguments")
     }
-    guard flags.isSet("prefix") != flags.isSet(SubjectUser.flag) else {
-      throw Failure.badArguments("\(command) needs either --prefix or --user")
+    let choices: [(flag: String, subject: Martletpb.Limit.Subject)] = [
+      ("prefix", .prefix), (SubjectUser.flag, .user), ("role", .role),
+    ]
+    let given = choices.filter { flags.isSet($0.flag) }
+    guard given.count == 1 else {
+      throw Failure.badArguments("\(command) needs one of --prefix, --user and --role")
     }
-    return flags.isSet("prefix")
-      ? Martletpb.Limit(subject: .prefix, name: RawText.bytes(flags["prefix"]))
-      : Martletpb.Limit(subject: .user, name: RawText.bytes(flags[SubjectUser.flag]))
+    return Martletpb.Limit(subject: given[0].subject, name: RawText.bytes(flags[given[0].flag]))
   }
 
   private static func change(
@@ -180,47 +201,45 @@ enum LimitCommands {
 
 // Output.
 extension LimitCommands {
-  private struct Resource {
-    let name: String
-    let used: Int64
-    let max: Int64
-
-    func text(_ value: Int64) -> String {
-      name == "bytes" ? ByteCount.text(value) : name == "rate" ? "\(value)/s" : "\(value)"
-    }
+  private static func limited(_ limit: Martletpb.Limit) -> [LimitResource] {
+    limit.subject.resources.filter { limit[$0] > 0 }
   }
 
-  private static func resources(_ use: Martletpb.LimitUse) -> [Resource] {
-    let limit = use.limit ?? .init()
-    return limit.subject == .user
-      ? [
-        Resource(name: "rate", used: use.rate, max: limit.rate),
-        Resource(name: "watches", used: use.watches, max: limit.watches),
-      ]
-      : [
-        Resource(name: "bytes", used: use.bytes, max: limit.bytes),
-        Resource(name: "keys", used: use.keys, max: limit.keys),
-      ]
+  private static func text(
+    _ value: Int64,
+    _ resource: LimitResource,
+    _ limit: Martletpb.Limit
+  ) -> String {
+    let number: String = resource.isSize ? ByteCount.text(value, like: limit[resource]) : "\(value)"
+    return resource.isPerSecond ? number + "/s" : number
   }
 
   private static func name(_ limit: Martletpb.Limit, _ invocation: Invocation) -> String {
     let text = String(decoding: invocation.printer.line(limit.name), as: UTF8.self)
-    return (limit.subject == .user ? "user " : "prefix ") + (text.isEmpty ? "\"\"" : text)
+    return "\(limit.subject.noun) " + (text.isEmpty ? "\"\"" : text)
+  }
+
+  private static func field(_ resource: LimitResource, _ value: Int64) -> JSONValue.Field {
+    (resource.rawValue.replacing("-", with: "_"), .integer(value))
   }
 
   private static func fields(_ limit: Martletpb.Limit) -> [JSONValue.Field] {
-    let values = resources(Martletpb.LimitUse(limit: limit)).filter { $0.max > 0 }
-    return [
-      (limit.subject == .user ? "user" : "prefix", .bytes(limit.name)),
-      ("max", .object(values.map { ($0.name, .integer($0.max)) })),
+    [
+      (limit.subject.noun, .bytes(limit.name)),
+      ("max", .object(limited(limit).map { field($0, limit[$0]) })),
     ]
   }
 
   private static func json(_ use: Martletpb.LimitUse) -> JSONValue {
-    let used = JSONValue.object(resources(use).map { ($0.name, .integer($0.used)) })
-    return .object(
-      fields(use.limit ?? .init()) + [("used", used), ("rejections", .integer(use.rejections))]
-    )
+    let limit: Martletpb.Limit = use.limit ?? .init()
+    var all: [JSONValue.Field] = fields(limit)
+    // Members count the bytes read only under a limit.
+    let counted: [LimitResource] = limit.subject.resources.filter {
+      $0 != .readRate || limit[$0] > 0
+    }
+    all.append(("used", .object(counted.map { field($0, use[$0]) })))
+    if limit.bytes > 0 { all.append(("history_bytes", .integer(use.historyBytes))) }
+    return .object(all + [("rejections", .integer(use.rejections))])
   }
 
   private static func printJSON(_ value: JSONValue) {

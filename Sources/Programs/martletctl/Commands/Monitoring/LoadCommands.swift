@@ -24,8 +24,8 @@ enum LoadCommands {
     Flag(
       "sort",
       .string,
-      "requests",
-      "Sort by requests, bytes-in, bytes-out, time, watchers or events"
+      "load",
+      "Sort by requests, bytes-in, bytes-out, time, watchers, events, or their combined load"
     ),
   ]
 
