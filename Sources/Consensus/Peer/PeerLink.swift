@@ -11,9 +11,9 @@ final class PeerLink: @unchecked Sendable {
   /// The kind of messages that a stream carries.
   enum Lane: String {
     /// Appends, and proposals for the leader.
-    case entries
+    case entries = "entries"
     /// Heartbeats, votes and answers, which must never wait behind a long message.
-    case control
+    case control = "control"
 
     init(_ message: RaftMessage) {
       self = message.kind == .app || message.kind == .propose ? .entries : .control

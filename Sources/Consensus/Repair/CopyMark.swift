@@ -5,11 +5,11 @@ import MartletMemberFiles
 /// The verdict on a data directory that may be a copy: the content of `member/COPY`.
 package enum CopyMark: String, Sendable {
   /// Another directory acts for the member. This one does not start, and contacts no peer.
-  case copy
+  case copy = "copy"
   /// The directory has founded a cluster of one, whose IDs a running cluster has.
-  case founder
+  case founder = "founder"
   /// An operator has stated that this directory replaces all others of its member.
-  case moved
+  case moved = "moved"
 
   package var preventsStart: Bool { self != .moved }
 

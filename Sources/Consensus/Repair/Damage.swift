@@ -9,16 +9,16 @@ import MartletStorage
 package struct Damage: Error, Equatable, Sendable, CustomStringConvertible {
   /// Raw values are the labels of `martlet_repairs_total`.
   package enum Cause: String, CaseIterable, Sendable {
-    case store
-    case log
+    case store = "store"
+    case log = "log"
     /// `member/IDENTITY`, which is rewritten without replacing the data.
-    case identity
+    case identity = "identity"
     /// The file with the data key.
     case dataKey = "data_key"
     /// The log is readable, but lacks entries that the member once had.
     case lostEntries = "lost_entries"
     /// The data differs from that of a majority.
-    case hash
+    case hash = "hash"
   }
 
   package var cause: Cause

@@ -10,22 +10,22 @@ import MartletReplica
 package struct RepairRecord: Sendable, Equatable {
   package enum Step: String, Sendable {
     /// The staging directories have to be emptied.
-    case prepare
+    case prepare = "prepare"
     /// The member's files are in place, and unused. It votes with empty files in the staging directories, until a leader
     /// offers a snapshot.
-    case wait
+    case wait = "wait"
     /// The member's files have to be moved to `target`.
     case setAside = "move"
     /// The staged files have to take their place.
-    case adopt
+    case adopt = "adopt"
     /// The files in place are new, or do not exist yet.
-    case receive
+    case receive = "receive"
     /// The files in place have to be moved to `target`, before those of `source` replace them.
-    case displace
+    case displace = "displace"
     /// The files of `source` have to be moved into place.
     case putBack = "put-back"
     /// The files in place are older than the member's last vote or acknowledgement may be.
-    case restored
+    case restored = "restored"
 
     /// The step after this one's files are moved; nil for the steps in which the member runs.
     package var next: Step? {

@@ -1,15 +1,15 @@
 /// Why a store and a log were set aside. Raw values are stored and printed.
 package enum SetAsideReason: String, Sendable {
   /// They fail a check, or lack entries.
-  case damaged
+  case damaged = "damaged"
   /// They are intact, but differ from those of a majority, which may be wrong.
-  case outvoted
+  case outvoted = "outvoted"
   /// They hold a second history, which an operator has given up.
-  case diverged
+  case diverged = "diverged"
   /// An operator has put other files in their place, or had put them back.
   case operatorRequest = "operator"
   /// Their label is missing or damaged.
-  case unknown
+  case unknown = "unknown"
 
   /// Whether the files hold nothing that a leader lacks. Only an operator deletes the others.
   package var isReplaceable: Bool { self == .damaged }

@@ -5,7 +5,10 @@ package import MartletBase
 package struct SetRecord: Equatable, Sendable {
   /// Where the data of a new generation comes from.
   package enum Source: String, Sendable {
-    case empty, backup, survivor, copy
+    case empty = "empty"
+    case backup = "backup"
+    case survivor = "survivor"
+    case copy = "copy"
   }
 
   /// The exclusive right of one volume to begin the generation.

@@ -1,15 +1,15 @@
 /// What the expiry of a client certificate means for its user. `status`, the console and the metric all derive from it.
 package enum ClientCertificateState: String, Sendable {
   /// No renewal is due.
-  case valid
+  case valid = "valid"
   /// It expires soon, but no client has used it recently.
-  case unused
+  case unused = "unused"
   /// It is in use, and expires soon.
-  case expiring
+  case expiring = "expiring"
   /// It has expired, and a client still needs it.
   case lockedOut = "locked-out"
   /// It has expired, and no client has missed it recently.
-  case expired
+  case expired = "expired"
 
   /// A renewal is due this long before the expiry, but only in the last quarter of the validity.
   package static let noticeSecondsMax: Int64 = 30 * 86_400

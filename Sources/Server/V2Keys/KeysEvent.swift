@@ -5,14 +5,14 @@ import MartletRPC
 /// A change or a read of a node: the body of a response, and the event that watchers receive.
 struct KeysEvent: Sendable {
   enum Action: String, Sendable {
-    case get
-    case set
-    case create
-    case update
-    case compareAndSwap
-    case delete
-    case compareAndDelete
-    case expire
+    case get = "get"
+    case set = "set"
+    case create = "create"
+    case update = "update"
+    case compareAndSwap = "compareAndSwap"
+    case delete = "delete"
+    case compareAndDelete = "compareAndDelete"
+    case expire = "expire"
   }
 
   var action: Action

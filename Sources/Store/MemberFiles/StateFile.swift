@@ -16,7 +16,7 @@ package enum StateFile: String, CaseIterable, Sendable {
   case standby = "member/STANDBY"
   case etcd = "member/ETCD"
   case etcdFiles = "member/ETCD-FILES"
-  case settings
+  case settings = "settings"
   case pod = "POD"
 
   // Markers.
@@ -27,7 +27,7 @@ package enum StateFile: String, CaseIterable, Sendable {
   case quotaExceeded = "member/db/quota-exceeded"
   case verifyAtStart = "member/db/verify-at-start"
   case firstStart = "first-start"
-  case adopting
+  case adopting = "adopting"
   case fenced = "FENCED"
 
   package func path(in dataDirectory: String) -> String { "\(dataDirectory)/\(rawValue)" }

@@ -3,18 +3,18 @@ package struct ConnectionFault: Error, Hashable, Sendable, CustomStringConvertib
   /// The raw values are part of a cluster's report.
   package enum Kind: String, Sendable {
     /// No response arrived in time.
-    case silent
+    case silent = "silent"
     /// The connection was accepted and then closed: by a relay whose server is down, or by a server that expects another protocol.
-    case closed
+    case closed = "closed"
     /// The server takes part in a TLS handshake, which fails.
-    case tls
+    case tls = "tls"
     /// Like `tls`: the server's certificate is not from a trusted authority.
     case unknownAuthority = "unknown-authority"
     /// The server responds without TLS.
     case notTLS = "not-tls"
     /// The server is a member of another cluster.
     case otherCluster = "other-cluster"
-    case other
+    case other = "other"
 
     /// Whether a server runs there, and only TLS keeps the two sides apart.
     package var isOfTLS: Bool { self == .tls || self == .unknownAuthority || self == .notTLS }

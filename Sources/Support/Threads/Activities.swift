@@ -7,13 +7,13 @@ package final class Activity: Sendable {
     case backupVerification = "backup verification"
     case baseSnapshot = "base snapshot"
     case clientSnapshot = "snapshot for a client"
-    case compaction
-    case conversion
-    case defragmentation
-    case indexing
+    case compaction = "compaction"
+    case conversion = "conversion"
+    case defragmentation = "defragmentation"
+    case indexing = "indexing"
     case memberSnapshot = "snapshot for a member"
     case receivedSnapshot = "snapshot from the leader"
-    case scrub
+    case scrub = "scrub"
   }
 
   package let kind: Kind

@@ -5,8 +5,23 @@ struct ProtoSchema: Sendable {
   /// The values of `google.protobuf.FieldDescriptorProto.Type`.
   enum FieldType: UInt64, Sendable {
     case double = 1
-    case float, int64, uint64, int32, fixed64, fixed32, bool, string, group, message, bytes
-    case uint32, enumeration, sfixed32, sfixed64, sint32, sint64
+    case float = 2
+    case int64 = 3
+    case uint64 = 4
+    case int32 = 5
+    case fixed64 = 6
+    case fixed32 = 7
+    case bool = 8
+    case string = 9
+    case group = 10
+    case message = 11
+    case bytes = 12
+    case uint32 = 13
+    case enumeration = 14
+    case sfixed32 = 15
+    case sfixed64 = 16
+    case sint32 = 17
+    case sint64 = 18
 
     /// The size of a fixed-width number.
     var width: Int? {

@@ -29,7 +29,12 @@ public struct ClusterLoad: Sendable {
   /// The measure by which sources are sorted, highest first.
   public enum Order: Int32, Sendable {
     // The raw values are those on the wire.
-    case requests, bytesIn, bytesOut, time, watches, events
+    case requests = 0
+    case bytesIn = 1
+    case bytesOut = 2
+    case time = 3
+    case watches = 4
+    case events = 5
   }
 
   /// The load from one source. All values except `watches` are per second.

@@ -1,17 +1,17 @@
 /// Whether a member serves clients, or why not. Calls with `hasleader`, gRPC's health check, the HTTP probes and `status` all
 /// rest on it. The raw values are part of a member's report.
 package enum Readiness: String, Sendable {
-  case ready
+  case ready = "ready"
   /// It has had no leader for so short a time that calls wait for the next one.
-  case electing
-  case leaderless
+  case electing = "electing"
+  case leaderless = "leaderless"
   /// It does not keep up with the others, and sends its clients to them; see `ProgressMonitor`.
-  case lagging
+  case lagging = "lagging"
   /// It has not caught up and opened its client port yet.
-  case starting
-  case stopping
+  case starting = "starting"
+  case stopping = "stopping"
   /// Its data must not be read.
-  case damaged
+  case damaged = "damaged"
 
   package struct Facts: Sendable {
     package var isDamaged: Bool = false

@@ -6,80 +6,80 @@ import MartletRaft
 ///
 /// The status code and text that clients see are in `MartletServer`'s `ErrorTable`, one row each. The
 /// raw value is passed between threads, and to other members when a leader refuses their proposals.
-/// Those members may run another release, so cases must keep their order, and new ones go to the end.
+/// Those members may run another release, so a number is never changed or reused. Zero means success.
 package enum RequestError: UInt8, Error, CaseIterable, Sendable {
   case keyNotProvided = 1
-  case keyNotFound
-  case valueProvided
-  case leaseProvided
-  case tooManyOperations
-  case duplicateKey
-  case invalidSortOption
-  case compacted
-  case futureRevision
-  case noSpace
-  case badLeaderTransferee
-  case downgradeVersionFormat
-  case downgradeTargetInvalid
-  case downgradeInProgress
-  case noDowngrade
-  case leaseNotFound
-  case leaseExists
-  case leaseTimeToLiveTooLarge
-  case requestTooLarge
-  case tooManyRequests
-  case noLeader
-  case notLeader
-  case serverStopped
-  case timeout
-  case memberNotFound
-  case corrupt
-  case rootUserNotExist
-  case rootRoleNotExist
-  case userAlreadyExists
-  case userEmpty
-  case userNotFound
-  case roleAlreadyExists
-  case roleNotFound
-  case roleEmpty
-  case authenticationFailed
-  case permissionNotGiven
-  case permissionDenied
-  case roleNotGranted
-  case permissionNotGranted
-  case authNotEnabled
-  case invalidAuthToken
-  case invalidAuthManagement
-  case oldAuthRevision
-  case memberIDExists
-  case peerURLExists
-  case notEnoughStarted
-  case badMemberURLs
-  case notLearner
-  case learnerNotReady
-  case tooManyLearners
-  case unhealthy
-  case timeoutLeaderFailure
-  case timeoutConnectionLost
-  case learnerUnsupported
+  case keyNotFound = 2
+  case valueProvided = 3
+  case leaseProvided = 4
+  case tooManyOperations = 5
+  case duplicateKey = 6
+  case invalidSortOption = 7
+  case compacted = 8
+  case futureRevision = 9
+  case noSpace = 10
+  case badLeaderTransferee = 11
+  case downgradeVersionFormat = 12
+  case downgradeTargetInvalid = 13
+  case downgradeInProgress = 14
+  case noDowngrade = 15
+  case leaseNotFound = 16
+  case leaseExists = 17
+  case leaseTimeToLiveTooLarge = 18
+  case requestTooLarge = 19
+  case tooManyRequests = 20
+  case noLeader = 21
+  case notLeader = 22
+  case serverStopped = 23
+  case timeout = 24
+  case memberNotFound = 25
+  case corrupt = 26
+  case rootUserNotExist = 27
+  case rootRoleNotExist = 28
+  case userAlreadyExists = 29
+  case userEmpty = 30
+  case userNotFound = 31
+  case roleAlreadyExists = 32
+  case roleNotFound = 33
+  case roleEmpty = 34
+  case authenticationFailed = 35
+  case permissionNotGiven = 36
+  case permissionDenied = 37
+  case roleNotGranted = 38
+  case permissionNotGranted = 39
+  case authNotEnabled = 40
+  case invalidAuthToken = 41
+  case invalidAuthManagement = 42
+  case oldAuthRevision = 43
+  case memberIDExists = 44
+  case peerURLExists = 45
+  case notEnoughStarted = 46
+  case badMemberURLs = 47
+  case notLearner = 48
+  case learnerNotReady = 49
+  case tooManyLearners = 50
+  case unhealthy = 51
+  case timeoutLeaderFailure = 52
+  case timeoutConnectionLost = 53
+  case learnerUnsupported = 54
   /// There was no leader from the arrival of a write until its deadline.
-  case deadlineExceeded
+  case deadlineExceeded = 55
   /// The member's disk is full, and there is no other member that could do the write.
-  case diskFull
+  case diskFull = 56
   /// Another member has the name, or has reserved it.
-  case memberNameExists
-  case badMemberName
-  case readReplicaNotPromotable
+  case memberNameExists = 57
+  case badMemberName = 58
+  case readReplicaNotPromotable = 59
   /// The entry's operation needs a higher feature level than the log had reached.
-  case featureLevelTooLow
+  case featureLevelTooLow = 60
   /// The request is over the limit of a prefix or a user.
-  case limitExceeded
-  case invalidLimit
-  case tooManyLimits
-  case invalidSetting
+  case limitExceeded = 61
+  case invalidLimit = 62
+  case tooManyLimits = 63
+  case invalidSetting = 64
   /// The member does not keep up, so the client should repeat the request at another.
-  case lagging
-  case invalidCompare
+  case lagging = 65
+  case invalidCompare = 66
 }
 
 extension RequestError {

@@ -3,12 +3,12 @@ package struct Adoption: Hashable, Sendable {
   /// `martlet adopt` writes `prepared` and `finishing`, and the next start that succeeds writes the stage after it.
   package enum Stage: String, Sendable {
     /// The directory has authorities, which the member has not yet compared with those in the log.
-    case prepared
+    case prepared = "prepared"
     /// The member serves by its flags, and by managed certificates too.
-    case started
+    case started = "started"
     /// The member ends the old access at its next start.
-    case finishing
-    case finished
+    case finishing = "finishing"
+    case finished = "finished"
 
     /// Whether the member's URLs and TLS flags still apply.
     package var keepsOldAccess: Bool { self == .prepared || self == .started }
