@@ -1,11 +1,11 @@
-package import MartletBase
+import MartletBase
 import MartletLog
-package import MartletMVCC
+import MartletMVCC
 package import MartletRaft
 package import MartletStorage
 
-/// Runs the turns of a replica, and has carried out what they ask for, in the order that keeps the replica's
-/// promises. A member and the simulator run the same driver; what they do differently is in `ReplicaEffects`.
+/// Runs the turns of a replica, and carries out their output in the order that keeps the replica's guarantees.
+/// A member and the simulator run the same driver, with their own `ReplicaEffects` and `ReplicaResults`.
 ///
 /// The owner hands the inputs to `machine`, then calls `takeTurn`.
 package final class ReplicaDriver {
@@ -22,35 +22,46 @@ package final class ReplicaDriver {
 
   /// Runs one turn, which does everything that the inputs so far allow.
   /// See `ReplicaMachine.turn` for `isInline`.
-  package func takeTurn(_ effects: some ReplicaEffects, isInline: Bool = false) {
+  package func takeTurn(
+    _ effects: some ReplicaEffects,
+    results: some ReplicaResults,
+    isInline: Bool = false
+  ) {
     let output = machine.turn(isInline: isInline)
-    carryOut(output, effects)
+    carryOut(output, effects, results)
     effects.publish(machine)
     for (loop, queue) in machine.replies.enumerated() where !queue.isEmpty {
-      effects.answer(loop, queue.take())
+      results.deliver(queue.take(), to: loop)
     }
     if !output.proposalsNotDone.isEmpty || !output.proposalsUnknown.isEmpty {
-      effects.endProposals(notDone: output.proposalsNotDone, unknown: output.proposalsUnknown)
+      results.deliver(notDone: output.proposalsNotDone, unknown: output.proposalsUnknown)
     }
     finishIfDue()
     flushForWaiters(effects)
   }
 
-  private func carryOut(_ output: ReplicaOutput, _ effects: some ReplicaEffects) {
+  private func carryOut(
+    _ output: ReplicaOutput,
+    _ effects: some ReplicaEffects,
+    _ results: some ReplicaResults
+  ) {
     // Messages leave before the write, so that the followers' disks work at the same time as this one's.
     if !output.messages.isEmpty { effects.send(output.messages) }
     for write in output.writes { effects.log(.write(write)) }
     if let mark = output.release { effects.log(.release(mark)) }
-    for block in output.events { effects.deliver(block) }
+    for block in output.events { results.deliver(block) }
     if let flush = output.flush { effects.flush(flush) }
-    if let mark = output.installed { effects.noteInstalled(mark) }
+    if let mark = output.installed {
+      effects.noteInstalled(mark)
+      results.markGap()
+    }
     if let failure = output.failure { effects.noteFailure(failure) }
     if let corruption = output.corruption { effects.noteCorruption(corruption) }
     if output.hasFinishedRepair { effects.noteRepairFinished() }
     if output.hasCompaction { effects.compact() }
     if let completion = output.autoCompaction { effects.noteAutoCompaction(completion) }
     if !output.readyReads.isEmpty || !output.lostReads.isEmpty {
-      effects.answerReads(ready: output.readyReads, lost: output.lostReads)
+      results.deliver(ready: output.readyReads, lost: output.lostReads)
       readWaiters.answer(ready: output.readyReads, lost: output.lostReads)
     }
   }
@@ -151,11 +162,10 @@ package enum FlushError: Error {
   case stopped
 }
 
-/// The effects of a turn, in the order of the calls. None of them may wait for a disk: an event loop can run the turn.
+/// The effects of a turn on the peers, the disks and the member, in the order of the calls. None of them may wait for a disk: an
+/// event loop can run the turn.
 package protocol ReplicaEffects {
   func send(_ messages: [RaftMessage])
-  /// Delivers the events of applied entries to watches. The answers to the same entries follow.
-  func deliver(_ events: EventBlock)
   /// Queues work for the log's writer, which reports back through `ReplicaMachine.persisted`.
   func log(_ work: LogWork)
   func flush(_ flush: ReplicaOutput.Flush)
@@ -167,10 +177,6 @@ package protocol ReplicaEffects {
   func noteCorruption(_ corruption: ReplicaOutput.Corruption)
   /// See `ReplicaOutput.hasFinishedRepair`. A state that survives a crash only makes the repair finish again.
   func noteRepairFinished()
-  func answerReads(ready: [UInt64], lost: [UInt64])
-  /// Called after the last turn, before the answers.
+  /// Called after each turn, before its responses are delivered.
   func publish(_ machine: ReplicaMachine)
-  func answer(_ loop: Int, _ answers: ByteBlock)
-  /// See `ReplicaOutput`.
-  func endProposals(notDone: [ProposalBlockName], unknown: [ProposalBlockName])
 }

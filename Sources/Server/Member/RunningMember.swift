@@ -141,37 +141,27 @@ package final class RunningMember: Sendable {
       report: { inbox.mailbox.post(.flusher($0)) }
     )
     stops.append(flusher.stop)
+    let effects = MemberEffects(
+      opened.machine,
+      memberID: opened.identity.memberID,
+      status: status,
+      peers: peers,
+      gate: gate,
+      logWriter: logWriter,
+      flusher: flusher,
+      quota: quota,
+      bookkeeper: bookkeeper,
+      place: place,
+      metrics: metrics,
+      fatal: fatal,
+      logger: logger
+    )
     let replica = ReplicaLoop(
       inbox.mailbox,
-      machine: opened.machine,
-      memberID: opened.identity.memberID,
+      effects,
+      results: results,
       tickNanoseconds: configuration.source.heartbeatInterval.wholeNanoseconds,
-      status: status,
-      proposalLimiter: proposalLimiter,
-      logger: logger,
-      callbacks: ReplicaThread.Callbacks(
-        answers: { results.deliver($1, to: $0) },
-        events: { results.deliver($0) },
-        installed: { results.markGap() },
-        reads: { results.deliver(ready: $0, lost: $1) },
-        proposals: { results.deliver(notDone: $0, unknown: $1) },
-        messages: { peers.send($0) },
-        tookMessages: { peers.took(bytes: $0) },
-        members: {
-          guard status.role.mayContactPeers else { return }
-          gate.update(peers: $0.members.map(PeerAddress.init))
-          bookkeeper.note($0)
-        },
-        noted: { [place] in
-          metrics.note($0)
-          if case .foundedAgain = $0 { fatal.fail(place.preventStart(as: .founder)) }
-          if case .diskFull(let isFull) = $0 { quota.note(isDiskFull: isFull) }
-          bookkeeper.note($0, hasLeader: status.hasLeader)
-        },
-        fatal: fatal
-      ),
-      logWriter: logWriter,
-      flusher: flusher
+      proposalLimiter: proposalLimiter
     )
     let replicaThread = try ReplicaThread(inbox, replica)
     stops = []

@@ -9,7 +9,7 @@ import Testing
 /// What callers wait for in the turns of a replica.
 struct ReplicaDriverTests {
   /// Everything is durable at once but flushes, which the test makes.
-  private final class Effects: ReplicaEffects {
+  private final class Effects: ReplicaEffects, ReplicaResults, @unchecked Sendable {
     var flushes: [ReplicaOutput.Flush] = []
     var written: UInt64?
 
@@ -25,10 +25,11 @@ struct ReplicaDriverTests {
     func noteFailure(_ failure: ReplicaFailure) {}
     func noteRepairFinished() {}
     func noteCorruption(_ corruption: ReplicaOutput.Corruption) {}
-    func answerReads(ready: [UInt64], lost: [UInt64]) {}
+    func markGap() {}
+    func deliver(ready: [UInt64], lost: [UInt64]) {}
     func publish(_ machine: ReplicaMachine) {}
-    func answer(_ loop: Int, _ answers: ByteBlock) {}
-    func endProposals(notDone: [ProposalBlockName], unknown: [ProposalBlockName]) {}
+    func deliver(_ answers: ByteBlock, to loop: Int) {}
+    func deliver(notDone: [ProposalBlockName], unknown: [ProposalBlockName]) {}
   }
 
   private let member: DirectMember
@@ -42,10 +43,10 @@ struct ReplicaDriverTests {
   }
 
   private func settle() {
-    driver.takeTurn(effects)
+    driver.takeTurn(effects, results: effects)
     while let sequence = effects.written.take() {
       member.machine.persisted(through: sequence)
-      driver.takeTurn(effects)
+      driver.takeTurn(effects, results: effects)
     }
   }
 
@@ -85,11 +86,11 @@ struct ReplicaDriverTests {
 
   @Test func theLastFlushHoldsTheWholeLog() throws {
     member.propose(.put, MachineTests.put("in flight").encoded(), .none)
-    driver.takeTurn(effects)
+    driver.takeTurn(effects, results: effects)
     let last = member.machine.lastPosition.index
     var outcomes: [Bool] = []
     driver.finish { outcomes.append((try? $0.get()) != nil) }
-    driver.takeTurn(effects)
+    driver.takeTurn(effects, results: effects)
     put()
     let flush = try #require(effects.flushes.first)
     try flush.job.run()
@@ -107,7 +108,7 @@ struct ReplicaDriverTests {
     driver.finish { _ in }
     for _ in 0..<100 {
       member.machine.tick()
-      driver.takeTurn(effects)
+      driver.takeTurn(effects, results: effects)
     }
     #expect(effects.flushes.last?.mark.index == member.machine.status.applied)
     #expect(member.machine.status.applied < member.machine.lastPosition.index)

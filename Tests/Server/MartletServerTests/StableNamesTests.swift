@@ -24,7 +24,14 @@ struct StableNamesTests {
   @Test func namesInReports() {
     expect(Readiness.self, reads: "ready", "electing", "leaderless", "lagging")
     expect(Readiness.self, reads: "starting", "stopping", "damaged")
-    expect(ClientCertificateState.self, reads: "valid", "unused", "expiring", "locked-out", "expired")
+    expect(
+      ClientCertificateState.self,
+      reads: "valid",
+      "unused",
+      "expiring",
+      "locked-out",
+      "expired"
+    )
     expect(ConnectionFault.Kind.self, reads: "silent", "closed", "tls", "unknown-authority")
     expect(ConnectionFault.Kind.self, reads: "not-tls", "other-cluster", "other")
     expect(Activity.Kind.self, reads: "compaction", "conversion", "defragmentation")

@@ -72,17 +72,14 @@ package final class RepairBookkeeper: Sendable {
     wakeUps.post(())
   }
 
-  func note(_ note: ReplicaThread.Note, hasLeader: Bool) {
-    switch note {
-    case .repairFinished:
-      hasCaughtUp.store(true, ordering: .releasing)
-      wakeUps.post(())
-    case .snapshotInstalled:
-      hasData.store(true, ordering: .releasing)
-      wakeUps.post(())
-    case .lacksRoom: freeSpace(hasLeader: hasLeader)
-    default: break
-    }
+  func noteRepairFinished() {
+    hasCaughtUp.store(true, ordering: .releasing)
+    wakeUps.post(())
+  }
+
+  func noteSnapshotInstalled() {
+    hasData.store(true, ordering: .releasing)
+    wakeUps.post(())
   }
 
   /// Requests the deletion of the damaged files, if another copy of the data exists.

@@ -6,16 +6,6 @@ import MartletTelemetry
 
 // The metrics of the replica's results.
 extension MemberMetrics {
-  package func note(_ note: ReplicaThread.Note) {
-    switch note {
-    case .lateHeartbeats: heartbeatSendFailures.increment()
-    case .snapshotTaken: snapshotsBeingApplied.set(1)
-    case .snapshotInstalled: snapshotsBeingApplied.set(0)
-    case .learnerPromoted: learnerPromotions.increment()
-    case .diskFull, .lacksRoom, .repairFinished, .foundedAgain: break
-    }
-  }
-
   /// Records that the replica has responded to the proposal of a call with an error.
   package func noteRejected(_ call: ServerCall, _ error: RequestError) {
     call.noteProposal(.rejected)

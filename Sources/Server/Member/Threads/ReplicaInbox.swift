@@ -12,7 +12,7 @@ final class ReplicaInbox: Sendable {
   }
 
   /// Processes an input on the calling thread if the replica has nothing else to do, or else leaves it to the
-  /// replica's thread. The caller must not hold a lock that the replica's callbacks need. Returns false when the
+  /// replica's thread. The caller must not hold a lock that a turn's effects need. Returns false when the
   /// replica has stopped.
   @discardableResult
   func process(_ input: ReplicaThread.Input) -> Bool {

@@ -1,11 +1,8 @@
 package import MartletBase
-package import MartletMVCC
-package import MartletMembership
 package import MartletRaft
 package import MartletReplica
-package import MartletThreads
 
-// The inputs of the replica, and the callbacks for its results.
+// The inputs of the replica.
 extension ReplicaThread {
   package enum Input: Sendable {
     case proposals(ByteBlock, ProposalBlockName)
@@ -67,76 +64,6 @@ extension ReplicaThread {
     case resume
     case stop
   }
-
-  /// Events in the replica's turns that the metrics count.
-  package enum Note: Sendable {
-    /// This member leads, and its heartbeats left this much later than they should have.
-    case lateHeartbeats(nanoseconds: UInt64)
-    /// A snapshot from the leader is going to be installed; `snapshotInstalled` follows when it was.
-    case snapshotTaken
-    case snapshotInstalled
-    /// A learner became a voter while this member led.
-    case learnerPromoted
-    /// The disk of a single-member cluster has run out of space for the log or the store's file, or
-    /// has space again.
-    case diskFull(Bool)
-    /// The disk is full, whether or not the member has peers.
-    case lacksRoom
-    case repairFinished
-    /// The replica stops; see `ReplicaFailure.foundedAgain`.
-    case foundedAgain
-  }
-
-  /// The callbacks for what the replica produces. They run on the thread that runs its turn, or, for inputs that come
-  /// too late, on the one that stops it.
-  package struct Callbacks: Sendable {
-    package var answers: @Sendable (_ loop: Int, ByteBlock) -> Void
-    /// The events of applied entries. They come before the responses to the same entries.
-    package var events: @Sendable (EventBlock) -> Void
-    /// A snapshot has replaced the store's content. The events that led to its content are not delivered.
-    package var installed: @Sendable () -> Void
-    package var reads: @Sendable (_ ready: [UInt64], _ lost: [UInt64]) -> Void
-    /// Proposals that got no response: `notDone` were not applied and never will be; the outcome of
-    /// `unknown` cannot be determined. Called after the responses of the same turn.
-    package var proposals:
-      @Sendable (_ notDone: [ProposalBlockName], _ unknown: [ProposalBlockName]) -> Void
-    /// Messages to peers.
-    package var messages: @Sendable ([RaftMessage]) -> Void
-    /// Messages of peers were processed, which had this many bytes together.
-    package var tookMessages: @Sendable (_ bytes: Int) -> Void
-    /// The members, at the start and when they change.
-    package var members: @Sendable (MemberTable) -> Void
-    /// Events that the metrics count.
-    package var noted: @Sendable (Note) -> Void
-    /// Takes the reason why the member cannot continue.
-    package var fatal: FailureLatch
-
-    package init(
-      answers: @escaping @Sendable (_ loop: Int, ByteBlock) -> Void,
-      events: @escaping @Sendable (EventBlock) -> Void,
-      installed: @escaping @Sendable () -> Void,
-      reads: @escaping @Sendable (_ ready: [UInt64], _ lost: [UInt64]) -> Void,
-      proposals:
-        @escaping @Sendable (_ notDone: [ProposalBlockName], _ unknown: [ProposalBlockName]) ->
-        Void,
-      messages: @escaping @Sendable ([RaftMessage]) -> Void,
-      tookMessages: @escaping @Sendable (_ bytes: Int) -> Void,
-      members: @escaping @Sendable (MemberTable) -> Void,
-      noted: @escaping @Sendable (Note) -> Void,
-      fatal: FailureLatch
-    ) {
-      self.answers = answers
-      self.events = events
-      self.installed = installed
-      self.reads = reads
-      self.proposals = proposals
-      self.messages = messages
-      self.tookMessages = tookMessages
-      self.members = members
-      self.noted = noted
-      self.fatal = fatal
-    }
-  }
 }
 
 extension ReplicaThread.Input {
@@ -155,10 +82,11 @@ extension ReplicaThread.Input {
 
   /// Notifies the sender of this input that it will not be processed, because the replica has
   /// stopped.
-  package func refuse(_ callbacks: ReplicaThread.Callbacks) {
+  package func refuse(_ results: some ReplicaResults) {
     switch self {
-    case .proposals(_, let name), .membership(_, let name): callbacks.proposals([name], [])
-    case .read(let context): callbacks.reads([], [context])
+    case .proposals(_, let name), .membership(_, let name):
+      results.deliver(notDone: [name], unknown: [])
+    case .read(let context): results.deliver(ready: [], lost: [context])
     case .promotion(_, let completion): completion(.serverStopped)
     case .whenUpToDate(let body), .whenLeaderIsConfirmed(let body): body(false)
     case .transferLeadership(_, _, let body): body(.failed)

@@ -1,10 +1,10 @@
+import CoreMetrics
 import Logging
-import MartletAuth
 import MartletBase
 import MartletEvents
 import MartletLog
 import MartletMVCC
-import MartletMembership
+import MartletPeer
 import MartletRaft
 import MartletRepair
 import MartletReplica
@@ -14,62 +14,41 @@ import MartletThreads
 import Synchronization
 
 /// Runs the replica's turns, on its own thread (`run`) or inline on a thread that delivers an input
-/// (`runHere`), and carries out their output.
+/// (`runHere`). Their output goes to `MemberEffects`, and that for clients to `results`.
 final class ReplicaLoop: @unchecked Sendable {
   private let mailbox: Mailbox<ReplicaThread.Input>
-  private let logWriter: LogWriter
+  let results: any ReplicaResults
   /// Whether the replica has stopped. The thread that holds this lock runs the replica. The lock
   /// also guards all properties below.
   private let hasStopped = Mutex(false)
 
   private let driver: ReplicaDriver
   private var machine: ReplicaMachine { driver.machine }
-  private let memberID: MemberID
+  private let effects: MemberEffects
   private let tickNanoseconds: UInt64
-  private let status: PublishedStatus
   private let proposalLimiter: ProposalLimiter
-  private let logger: Logger
-  let callbacks: ReplicaThread.Callbacks
-  private let flusher: FlushWorker
-  private var lastStatus = ReplicaStatus()
-  /// The replicated tables whose changes were logged; nil before the first turn.
-  private var lastTables: ReplicatedTables?
+  private var logger: Logger { effects.logger }
   private var transfers: TransferWaiters
   private var isStopping = false
   /// When `sendDuringApply` may next send heartbeats.
   private var nextKeepAlive = MonotonicTime(nanoseconds: 0)
-  /// Whether the disk lacks space for the log's next segment, and for further growth of the store's
-  /// file.
-  private var logLacksRoom = false
-  private var storeLacksRoom = false
-  /// Whether the disk was last reported as full.
-  private var isDiskFull = false
   private let refusedMessages = LogRateLimiter(burst: 5, perSecond: 1)
   private let lateHeartbeats = LogRateLimiter(burst: 5, perSecond: 1)
 
   init(
     _ mailbox: Mailbox<ReplicaThread.Input>,
-    machine: ReplicaMachine,
-    memberID: MemberID,
+    _ effects: MemberEffects,
+    results: any ReplicaResults,
     tickNanoseconds: UInt64,
-    status: PublishedStatus,
-    proposalLimiter: ProposalLimiter,
-    logger: Logger,
-    callbacks: ReplicaThread.Callbacks,
-    logWriter: LogWriter,
-    flusher: FlushWorker
+    proposalLimiter: ProposalLimiter
   ) {
     self.mailbox = mailbox
-    driver = ReplicaDriver(machine)
-    self.memberID = memberID
-    transfers = TransferWaiters(memberID: memberID, logger: logger)
+    self.effects = effects
+    self.results = results
     self.tickNanoseconds = tickNanoseconds
-    self.status = status
     self.proposalLimiter = proposalLimiter
-    self.logger = logger
-    self.callbacks = callbacks
-    self.logWriter = logWriter
-    self.flusher = flusher
+    driver = effects.driver
+    transfers = TransferWaiters(memberID: effects.memberID, logger: effects.logger)
     machine.whileApplying = { [unowned self] in sendDuringApply() }
   }
 
@@ -96,7 +75,7 @@ final class ReplicaLoop: @unchecked Sendable {
           noteLateness(now.nanoseconds(since: nextTick))
           machine.tick()
           transfers.followPreferred(machine)
-          if driver.mustStop { callbacks.fatal.fail("\(StartError.removed)", isRemoval: true) }
+          if driver.mustStop { effects.fatal.fail("\(StartError.removed)", isRemoval: true) }
           nextTick = now.advanced(byNanoseconds: tickNanoseconds)
         } else {
           machine.proposeExpiry()
@@ -108,8 +87,8 @@ final class ReplicaLoop: @unchecked Sendable {
     }
     driver.stop()
     transfers.endAll()
-    logWriter.stop()
-    flusher.stop()
+    effects.logWriter.stop()
+    effects.flusher.stop()
   }
 
   /// Runs a turn on the calling thread, which is not the replica's. This is the only place that decides whether a turn
@@ -140,7 +119,7 @@ final class ReplicaLoop: @unchecked Sendable {
     guard nanoseconds > tickNanoseconds, machine.status.role == .leader, !machine.isAlone else {
       return
     }
-    callbacks.noted(.lateHeartbeats(nanoseconds: nanoseconds))
+    effects.metrics.heartbeatSendFailures.increment()
     guard let suppressed = lateHeartbeats.admit() else { return }
     var fields: Logger.Metadata = [
       "heartbeat-interval": .duration(nanoseconds: tickNanoseconds),
@@ -183,7 +162,7 @@ final class ReplicaLoop: @unchecked Sendable {
       receive(report)
     case .peerMessages(let messages, let bytes):
       for message in messages { receive(message) }
-      callbacks.tookMessages(bytes)
+      effects.peers.took(bytes: bytes)
     case .unreachable(let peer):
       machine.peerUnreachable(peer)
     case .connected(let peer):
@@ -202,7 +181,7 @@ final class ReplicaLoop: @unchecked Sendable {
       machine.reportSnapshot(peer, success: isDelivered)
     case .snapshot(let snapshot, let message, let completion):
       let isTaken = (try? machine.receive(snapshot, by: message)) ?? false
-      if isTaken { callbacks.noted(.snapshotTaken) }
+      if isTaken { effects.metrics.snapshotsBeingApplied.set(1) }
       completion(isTaken)
     case .call(let call):
       call.answer(by: machine)
@@ -243,8 +222,7 @@ final class ReplicaLoop: @unchecked Sendable {
       machine.logRecovered()
       logger.notice("the log can be written again")
     case .lacksRoom(let lacksRoom):
-      logLacksRoom = lacksRoom
-      noteDiskFull()
+      effects.note(logLacksRoom: lacksRoom)
     case .slow(let nanoseconds):
       logger.log(
         .slowSync,
@@ -259,30 +237,9 @@ final class ReplicaLoop: @unchecked Sendable {
   private func receive(_ report: StoreQueue.Report) {
     driver.receive(report)
     if case .flushFailed(let error) = report, let damage = Damage(error) {
-      status.integrity.report(damage)
+      effects.status.integrity.report(damage)
     }
-    if case .lacksRoom(let lacksRoom) = report {
-      storeLacksRoom = lacksRoom
-      noteDiskFull()
-    }
-  }
-
-  /// Reports a full disk, so that nothing more is added while there is still space for deletes and
-  /// compactions. In a cluster, the others' disks may have space, and this member continues to
-  /// apply the entries that they commit.
-  private func noteDiskFull() {
-    let isFull = logLacksRoom || storeLacksRoom
-    guard isFull != isDiskFull else { return }
-    isDiskFull = isFull
-    if isFull {
-      callbacks.noted(.lacksRoom)
-      logger.error(
-        "no space left on device: writes that add data are rejected until space is freed"
-      )
-    } else {
-      logger.notice("disk space is available again")
-    }
-    callbacks.noted(.diskFull(isFull && machine.isAlone))
+    if case .lacksRoom(let lacksRoom) = report { effects.note(storeLacksRoom: lacksRoom) }
   }
 
   private func noteFailover(from leader: MemberID) {
@@ -292,32 +249,8 @@ final class ReplicaLoop: @unchecked Sendable {
     )
   }
 
-  func noteCorruption(_ corruption: ReplicaOutput.Corruption) {
-    var metadata = corruption.report?.logMetadata ?? [:]
-    metadata["entry"] = "\(corruption.entry)"
-    metadata["member"] = "\(corruption.member)"
-    metadata["meaning"] = .string(
-      corruption.member == .none
-        ? "the members' data differs and no majority agrees: all writes are rejected"
-        : "this member's data differs from the others': it stops serving requests"
-    )
-    logger.log(.otherHash, metadata)
-  }
-
-  func noteInstalled(_ mark: LogMark) {
-    logger.log(
-      .appliedSnapshot,
-      [
-        "incoming-leader-snapshot-index": .number(mark.index),
-        "incoming-leader-snapshot-term": "\(mark.term)", "revision": .number(machine.revision),
-      ]
-    )
-    callbacks.noted(.snapshotInstalled)
-    callbacks.installed()
-  }
-
   private func takeTurn(isInline: Bool = false) {
-    driver.takeTurn(self, isInline: isInline)
+    driver.takeTurn(effects, results: results, isInline: isInline)
     transfers.notifyFinished(machine)
   }
 
@@ -327,110 +260,6 @@ final class ReplicaLoop: @unchecked Sendable {
     let isHeartbeatDue = now >= nextKeepAlive
     if isHeartbeatDue { nextKeepAlive = now.advanced(byNanoseconds: tickNanoseconds) }
     let messages = machine.takeMessagesDuringApply(withKeepAlives: isHeartbeatDue)
-    if !messages.isEmpty { send(messages) }
+    if !messages.isEmpty { effects.send(messages) }
   }
-
-  func publish(_ machine: ReplicaMachine) {
-    if machine.tables.version != lastTables?.version {
-      noteChanges(from: lastTables, to: machine.tables)
-      lastTables = machine.tables
-    }
-    let new = machine.status
-    guard new != lastStatus else { return }
-    logRole(new)
-    lastStatus = new
-    status.publish(new)
-  }
-
-  /// Logs a change of the leader or of this member's role.
-  private func logRole(_ new: ReplicaStatus) {
-    guard new.role != lastStatus.role || new.leader != lastStatus.leader else { return }
-    let member = "\(memberID)"
-    let term = "\(new.term)"
-    let fields: Logger.Metadata = [
-      "logger": "raft", "leader": "\(new.leader)", "role": "\(new.role)", "term": "\(term)",
-    ]
-    if new.role != lastStatus.role {
-      logger.log(.became(new.role.text, member: member, term: term), fields)
-    }
-    guard new.leader != lastStatus.leader else { return }
-    if new.leader == .none {
-      logger.log(.lost("\(lastStatus.leader)", member: member, term: term), fields)
-    } else {
-      logger.log(.elected("\(new.leader)", member: member, term: term), fields)
-    }
-  }
-
-  /// Logs the changes to the tables, and reports new members and promotions.
-  private func noteChanges(from old: ReplicatedTables?, to new: ReplicatedTables) {
-    if new.members != old?.members { callbacks.members(new.members) }
-    if let old { new.members.logChanges(since: old.members, at: memberID, to: logger) }
-    for member in new.members.members where !member.isLearner && machine.status.role == .leader {
-      if old?.members[member.id]?.isLearner == true { callbacks.noted(.learnerPromoted) }
-    }
-    if new.featureLevel > old?.featureLevel ?? .initial {
-      logger.notice(
-        "the cluster is at feature level \(new.featureLevel)",
-        metadata: ["feature-level": .stringConvertible(new.featureLevel.number)]
-      )
-    }
-    let known = old?.alarms ?? AlarmTable()
-    for alarm in new.alarms.alarms where !known.contains(alarm) {
-      logger.log(.alarmRaised, ["alarm": "\(alarm.type)", "from": "\(alarm.memberID)"])
-    }
-    for alarm in known.alarms where !new.alarms.contains(alarm) {
-      logger.log(.alarmDisarmed, ["alarm": "\(alarm.type)", "from": "\(alarm.memberID)"])
-    }
-    if let old, old.auth.isEnabled != new.auth.isEnabled {
-      logger.log(new.auth.isEnabled ? .usersOn : .usersOff)
-    }
-  }
-}
-
-extension ReplicaLoop: ReplicaEffects {
-  func send(_ messages: [RaftMessage]) { callbacks.messages(messages) }
-  func deliver(_ events: EventBlock) { callbacks.events(events) }
-  func log(_ work: LogWork) { logWriter.post(work) }
-  func flush(_ flush: ReplicaOutput.Flush) { flusher.post(.flush(flush)) }
-  func compact() { flusher.post(.compact) }
-
-  func noteAutoCompaction(_ completion: CompactionPolicy.Completion) {
-    let event: ServerEvent
-    switch completion.mode {
-    case .periodic: event = .compactedByPeriod
-    case .revision: event = .compactedByRevision
-    case .space: return
-    }
-    let took = Logger.MetadataValue.duration(nanoseconds: completion.nanoseconds)
-    logger.log(event, ["revision": .number(completion.revision), "took": took])
-  }
-
-  func noteFailure(_ failure: ReplicaFailure) {
-    switch failure {
-    case .needsRepair(let cause, let state):
-      status.integrity.stateForRepair = state
-      status.integrity.report(Damage(cause))
-    case .diverged(let divergence): status.integrity.report(divergence)
-    case .foundedAgain: callbacks.noted(.foundedAgain)
-    default: callbacks.fatal.fail(failure.description)
-    }
-    driver.stop()
-  }
-
-  func noteRepairFinished() { callbacks.noted(.repairFinished) }
-
-  func answerReads(ready: [UInt64], lost: [UInt64]) {
-    callbacks.reads(ready, lost)
-  }
-
-  func answer(_ loop: Int, _ answers: ByteBlock) { callbacks.answers(loop, answers) }
-
-  func endProposals(notDone: [ProposalBlockName], unknown: [ProposalBlockName]) {
-    callbacks.proposals(notDone, unknown)
-  }
-}
-
-extension Role {
-  /// The role's name in etcd's log.
-  fileprivate var text: String { self == .preCandidate ? "pre-candidate" : "\(self)" }
 }

@@ -9,13 +9,13 @@ import MartletThreads
 /// saves waking other threads.
 package final class ReplicaThread: Sendable {
   private let inbox: ReplicaInbox
-  private let callbacks: Callbacks
+  private let results: any ReplicaResults
   private let thread: WorkerThread
 
   /// Processes what is posted to `inbox`, including what was posted before.
   init(_ inbox: ReplicaInbox, _ loop: ReplicaLoop) throws {
     self.inbox = inbox
-    callbacks = loop.callbacks
+    results = loop.results
     thread = try WorkerThread(name: "martlet-replica") { loop.run() }
     inbox.install(loop)
   }
@@ -76,6 +76,6 @@ package final class ReplicaThread: Sendable {
     var rest: [Input] = []
     inbox.close(&rest)
     // Inputs that came too late are rejected here, so that no caller waits for a response in vain.
-    for input in rest { input.refuse(callbacks) }
+    for input in rest { input.refuse(results) }
   }
 }

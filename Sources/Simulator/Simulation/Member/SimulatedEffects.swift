@@ -4,8 +4,8 @@ import MartletRaft
 import MartletReplica
 
 /// Simulates the threads that serve a real member's driver. It does nothing after the member's life
-/// has ended.
-struct SimulatedEffects: ReplicaEffects {
+/// has ended. Only the thread of the simulation uses it.
+struct SimulatedEffects: ReplicaEffects, ReplicaResults, @unchecked Sendable {
   let member: SimulatedMember
 
   func send(_ messages: [RaftMessage]) {
@@ -62,7 +62,9 @@ struct SimulatedEffects: ReplicaEffects {
   func noteRepairFinished() { member.attempt { member.simulation.finishRepair(of: member) } }
   func noteCorruption(_ corruption: ReplicaOutput.Corruption) {}
 
-  func answerReads(ready: [UInt64], lost: [UInt64]) {
+  func markGap() { member.attempt { member.watches.markGap() } }
+
+  func deliver(ready: [UInt64], lost: [UInt64]) {
     member.attempt { try member.checkState() }
   }
 
@@ -79,11 +81,11 @@ struct SimulatedEffects: ReplicaEffects {
     }
   }
 
-  func answer(_ loop: Int, _ answers: ByteBlock) {
+  func deliver(_ answers: ByteBlock, to loop: Int) {
     member.take(answers)
   }
 
-  func endProposals(notDone: [ProposalBlockName], unknown: [ProposalBlockName]) {
+  func deliver(notDone: [ProposalBlockName], unknown: [ProposalBlockName]) {
     member.attempt {
       for name in unknown { member.pending.markOutcomeUnknown(through: name.sequence) }
       for name in notDone { try member.retry(through: name.sequence) }

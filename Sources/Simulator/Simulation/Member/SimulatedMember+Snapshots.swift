@@ -255,7 +255,6 @@ extension SimulatedMember {
   func noteInstalled(_ mark: LogMark) {
     simulation.count(.installs)
     simulation.note("installed", node, mark.index.rawValue, mark.term.rawValue)
-    watches.markGap()
     simulation.mismatches.installed[node.id] = node.variant
     if node.variant != .right { simulation.count(.wrongCopies) }
     node.damage.remove(.store)

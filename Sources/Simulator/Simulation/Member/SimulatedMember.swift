@@ -253,7 +253,8 @@ final class SimulatedMember {
   private func turn(isInline: Bool = false) throws {
     if isInline { simulation.count(.inlineTurns) } else { machine.proposeExpiry() }
     let coldLoads = machine.coldLoadCount
-    driver.takeTurn(SimulatedEffects(member: self), isInline: isInline)
+    let effects = SimulatedEffects(member: self)
+    driver.takeTurn(effects, results: effects, isInline: isInline)
     simulation.count(.coldLoads, machine.coldLoadCount - coldLoads)
     if let failure { throw failure }
     guard isAlive else { return }

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletMVCC
 import MartletReplica
 import MartletServer
 import MartletTestSupport
@@ -10,29 +11,26 @@ import Testing
 @Suite(.tags(.threads))
 struct ReplicaInputTests {
   /// Collects all answers as text.
-  private final class Said: Sendable {
+  private final class Said: ReplicaResults {
     private let words = Mutex<[String]>([])
 
     var all: [String] { words.withLock { $0 } }
 
     func note(_ word: String) { words.withLock { $0.append(word) } }
+
+    func deliver(_ events: EventBlock) { note("events") }
+    func markGap() { note("a gap") }
+    func deliver(ready: [UInt64], lost: [UInt64]) { note("reads \(ready) \(lost)") }
+    func deliver(_ answers: ByteBlock, to loop: Int) { note("an answer") }
+
+    func deliver(notDone: [ProposalBlockName], unknown: [ProposalBlockName]) {
+      note("proposals \(notDone.map(\.sequence)) \(unknown.map(\.sequence))")
+    }
   }
 
   @Test("whoever waits for an answer gets one, and none is taken for done")
   func refused() {
     let said = Said()
-    let callbacks = ReplicaThread.Callbacks(
-      answers: { _, _ in said.note("an answer") },
-      events: { _ in said.note("events") },
-      installed: { said.note("installed") },
-      reads: { said.note("reads \($0) \($1)") },
-      proposals: { said.note("proposals \($0.map(\.sequence)) \($1.map(\.sequence))") },
-      messages: { _ in said.note("messages") },
-      tookMessages: { _ in said.note("took") },
-      members: { _ in said.note("members") },
-      noted: { _ in said.note("noted") },
-      fatal: FailureLatch()
-    )
     let block = ByteBlock(adopting: .allocate(byteCount: 1, alignment: 1), count: 0)
     let inputs: [(ReplicaThread.Input, String)] = [
       (.proposals(block, ProposalBlockName(loop: 0, sequence: 7)), "proposals [7] []"),
@@ -50,7 +48,7 @@ struct ReplicaInputTests {
       (.finish { said.note("finish \((try? $0.get()) != nil)") }, "finish false"),
       (.call(ReplicaCall.position().responding { said.note("call \($0 != nil)") }), "call false"),
     ]
-    for (input, _) in inputs { input.refuse(callbacks) }
+    for (input, _) in inputs { input.refuse(said) }
     #expect(said.all == inputs.map(\.1))
   }
 }
