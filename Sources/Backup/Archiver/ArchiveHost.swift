@@ -17,6 +17,7 @@ package protocol ArchiveHost: Sendable {
   var clusterID: ClusterID { get }
   var isStopping: Bool { get }
   var status: ArchiveHostStatus { get }
+  var memory: MemoryPlan { get }
   /// The member and its place; see `WriterStanding`.
   var place: Martletpb.BackupWriter { get }
   /// The place of a cluster with several voters.

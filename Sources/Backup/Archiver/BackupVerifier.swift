@@ -156,7 +156,8 @@ final class BackupVerifier {
     var source = BackupSource(
       BackupLocation(target.location, history),
       in: target.store,
-      keys: job.keys
+      keys: job.keys,
+      memory: member.memory
     )
     source.parallelReadsMax = Self.parallelReadsMax
     let check = try PointCheck(

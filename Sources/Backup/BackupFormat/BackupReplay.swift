@@ -72,6 +72,7 @@ package final class BackupReplay<Storage: ReplayStorage> {
       after: position.index,
       from: source.store,
       keys: source.keys,
+      memory: source.memory,
       requiresEncryption: isEncrypted,
       parallelReadsMax: source.parallelReadsMax
     )

@@ -1,3 +1,4 @@
+package import MartletBase
 package import MartletCrypto
 package import MartletObjectStore
 import MartletReplica
@@ -12,14 +13,21 @@ package struct BackupSource: Sendable {
   package let store: any ObjectStore
   /// An object may be encrypted with any of these.
   package let keys: [SecretKey]
+  package let memory: MemoryPlan
   /// Each download takes several MiB of memory.
   package var parallelReadsMax = ObjectPrefetcher.threadsMax
 
   /// `store` is the target of `location`.
-  package init(_ location: BackupLocation, in store: any ObjectStore, keys: [SecretKey]) {
+  package init(
+    _ location: BackupLocation,
+    in store: any ObjectStore,
+    keys: [SecretKey],
+    memory: MemoryPlan
+  ) {
     self.location = location
     self.store = store
     self.keys = keys
+    self.memory = memory
   }
 
   /// The histories, the most recent last. Throws `RestoreFailure` if there is none, or the listing fails.

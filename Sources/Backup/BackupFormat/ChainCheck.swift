@@ -20,7 +20,12 @@ struct ChainCheck {
     let phase = "finding the latest restorable point"
     let totalBytes = ([base] + chain).storedBytes
     do {
-      let snapshot = try ObjectPrefetcher([base], from: source.store, keys: source.keys)
+      let snapshot = try ObjectPrefetcher(
+        [base],
+        from: source.store,
+        keys: source.keys,
+        memory: source.memory
+      )
       let first = try snapshot.skip(base) { try progress(phase, snapshot.storedBytes, totalBytes) }
       position = first.description.end
       isEncrypted = first.isEncrypted
@@ -28,6 +33,7 @@ struct ChainCheck {
         chain,
         from: source.store,
         keys: source.keys,
+        memory: source.memory,
         requiresEncryption: first.isEncrypted,
         threadsMax: source.parallelReadsMax
       )

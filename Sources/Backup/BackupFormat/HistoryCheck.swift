@@ -103,7 +103,12 @@ package final class HistoryCheck {
     let rest = catalog.segments.filter { !visited.contains($0) }
     let phase = "reading the other segments"
     let totalBytes = rest.storedBytes
-    let prefetcher = try ObjectPrefetcher(rest, from: source.store, keys: source.keys)
+    let prefetcher = try ObjectPrefetcher(
+      rest,
+      from: source.store,
+      keys: source.keys,
+      memory: source.memory
+    )
     for segment in rest {
       try recordingFailure {
         _ = try prefetcher.skip(segment) { try progress(phase, prefetcher.storedBytes, totalBytes) }

@@ -117,6 +117,6 @@ extension BackupSource {
       while !chain.hasRead, (try? chain.readNext(of: bases, from: store)) == true {}
       found = chain.keys
     }
-    return BackupSource(location, in: store, keys: found)
+    return BackupSource(location, in: store, keys: found, memory: memory)
   }
 }

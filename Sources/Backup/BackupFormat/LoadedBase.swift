@@ -23,7 +23,7 @@ package struct LoadedBase: Sendable {
     hasMemory: @escaping () -> Bool = { true },
     progress: (_ storedBytes: Int) throws -> Void
   ) throws {
-    let prefetcher = try ObjectPrefetcher([base], from: store, keys: keys)
+    let prefetcher = try ObjectPrefetcher([base], from: store, keys: keys, memory: file.memory)
     func next() throws -> ObjectPrefetcher.Piece {
       try progress(prefetcher.storedBytes)
       return try prefetcher.next { try progress(prefetcher.storedBytes) }

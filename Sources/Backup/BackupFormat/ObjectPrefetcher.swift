@@ -27,14 +27,14 @@ final class ObjectPrefetcher {
     let items = Mailbox<Item>()
     /// The costs of consumed items.
     let credits = Mailbox<Int>()
+    /// The thread pauses while it is this far ahead.
+    let bytesMax: Int
     /// The items that the consumer has taken from `items`, the next one last.
     var taken: [Item] = []
   }
 
   /// Most segments are small, so the latency of requests limits the rate.
   static let threadsMax = 8
-  /// A thread pauses while it is this far ahead.
-  private static let laneBytesMax = MemoryBudget.process.scaled(4 << 20)
   private static let itemOverheadBytes = 4 << 10
   private static let pollNanoseconds: UInt64 = 100_000_000
 
@@ -49,11 +49,12 @@ final class ObjectPrefetcher {
     _ objects: [BackupObject],
     from store: any ObjectStore,
     keys: [SecretKey],
+    memory: MemoryPlan,
     requiresEncryption: Bool = false,
     threadsMax: Int = ObjectPrefetcher.threadsMax
   ) throws {
     let count = min(objects.count, threadsMax)
-    let lanes: [Lane] = (0..<count).map { _ in Lane() }
+    let lanes: [Lane] = (0..<count).map { _ in Lane(bytesMax: memory.prefetchedObjectBytesMax) }
     self.objects = objects
     self.lanes = lanes
     threads = try WorkerThread.pool(
@@ -123,7 +124,7 @@ final class ObjectPrefetcher {
       lane.items.post(Item(piece: piece, storedBytes: storedBytes, cost: cost))
       storedBytes = 0
       aheadBytes += cost
-      while aheadBytes > laneBytesMax {
+      while aheadBytes > lane.bytesMax {
         guard let credit = lane.credits.takeOne() else { throw CancellationError() }
         aheadBytes -= credit
       }

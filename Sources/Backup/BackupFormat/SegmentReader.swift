@@ -46,6 +46,7 @@ package final class SegmentReader {
     after index: LogIndex,
     from store: any ObjectStore,
     keys: [SecretKey],
+    memory: MemoryPlan,
     requiresEncryption: Bool,
     parallelReadsMax: Int? = nil
   ) throws {
@@ -54,6 +55,7 @@ package final class SegmentReader {
       segments,
       from: store,
       keys: keys,
+      memory: memory,
       requiresEncryption: requiresEncryption,
       threadsMax: parallelReadsMax ?? ObjectPrefetcher.threadsMax
     )

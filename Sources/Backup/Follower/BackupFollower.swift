@@ -37,8 +37,6 @@ package struct BackupFollower {
   private static let failureLogInterval = Duration.seconds(60)
   /// A failed base snapshot is retried after this multiple of the time that the attempt took.
   private static let baseRetryFactor = 10
-  /// The most bytes of entries that wait in the replica.
-  private static let unappliedBytesMax = MemoryBudget.process.scaled(16 << 20)
 
   package init(_ history: HistoryID, in source: StandbySource, feeding feed: ReplicaFeed) {
     self.history = history
@@ -202,6 +200,7 @@ package struct BackupFollower {
       after: index,
       from: source.store,
       keys: source.keys(),
+      memory: source.memory,
       requiresEncryption: feed.member.requiresEncryption
     )
     var unappliedBytes = 0
@@ -216,7 +215,7 @@ package struct BackupFollower {
           throw BackupError.damaged(object: name, reason: "its entries do not continue the log")
         }
         unappliedBytes += entries.reduce(0) { $0 + $1.size }
-        guard unappliedBytes >= Self.unappliedBytesMax else { continue }
+        guard unappliedBytes >= source.memory.standbyUnappliedBytesMax else { continue }
         try feed.settle()
       case .checkpoint(let checkpoint):
         try checkpoint.verify(try feed.settle())

@@ -1,4 +1,5 @@
 package import MartletBackupFormat
+package import MartletBase
 package import MartletCrypto
 package import MartletObjectStore
 package import MartletReplica
@@ -8,6 +9,7 @@ package struct StandbySource: Sendable {
   package let location: BackupLocation
   package let store: any ObjectStore
   package let schedule: PollSchedule
+  let memory: MemoryPlan
   /// The keys that are known now.
   let keys: @Sendable () -> [SecretKey]
 
@@ -16,11 +18,13 @@ package struct StandbySource: Sendable {
     _ location: BackupLocation,
     in store: any ObjectStore,
     pollInterval: Duration,
+    memory: MemoryPlan = .unlimited,
     keys: @escaping @Sendable () -> [SecretKey]
   ) {
     self.location = location
     self.store = store
     self.keys = keys
+    self.memory = memory
     schedule = PollSchedule(interval: pollInterval, isMetered: location.target.isMetered)
   }
 

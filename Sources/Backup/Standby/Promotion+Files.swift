@@ -27,7 +27,7 @@ extension Promotion {
     {
       throw LogError.foreign(found: found, wanted: own)
     }
-    var options = LMDBStorage.Options()
+    var options = LMDBStorage.Options(memory: configuration.source.memory)
     options.encoding.key = try directory.readDataKey(with: configuration.keyring)
     options.encoding.compresses = configuration.source.compressesStore
     let members = try MemberTable(alone: identity.memberID, clusterID, configuration)

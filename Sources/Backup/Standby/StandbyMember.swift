@@ -12,6 +12,7 @@ import MartletStorage
 struct StandbyMember: FollowerHost {
   private let member: LocalMember
   private let storage: LMDBStorage
+  private let memory: MemoryGauge
   /// The directory of the store's file.
   private let directory: String
   private let record: StoredRecord
@@ -20,6 +21,7 @@ struct StandbyMember: FollowerHost {
     self.member = member
     self.record = record
     storage = opened.base
+    memory = opened.memory
     directory = opened.directory.databasePath
   }
 
@@ -61,7 +63,7 @@ struct StandbyMember: FollowerHost {
     at path: String,
     _ load: (any ReplayStorage) throws -> LoadedBase
   ) throws -> LoadedBase {
-    var options = LMDBStorage.Options()
+    var options = LMDBStorage.Options(memory: storage.memory)
     options.syncsCommits = false
     options.encoding = storage.encoding
     let file = try LMDBStorage(path: path, options: options)
@@ -74,7 +76,7 @@ struct StandbyMember: FollowerHost {
     return loaded
   }
 
-  var allowsSecondIndex: Bool { FreeMemory.allowsSecondIndex }
+  var allowsSecondIndex: Bool { memory.allowsSecondIndex }
 
   var requiresEncryption: Bool { record.current.requiresEncryption }
 

@@ -21,7 +21,8 @@ extension StandbySource {
     }
     let keyrings: [Keyring] = configuration.backupKeyrings
     for keyring in keyrings { _ = try keyring.keyFile() }
-    self.init(location, in: store, pollInterval: configuration.source.standbyPollInterval) {
+    let flags: ServerConfiguration = configuration.source
+    self.init(location, in: store, pollInterval: flags.standbyPollInterval, memory: flags.memory) {
       // A file that cannot be read adds no key, and the earlier keys stay known.
       for keyring in keyrings { try? keyring.reload() }
       return keyrings.flatMap(\.knownKeys)

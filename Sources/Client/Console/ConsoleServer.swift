@@ -1,3 +1,4 @@
+import MartletBase
 package import MartletClient
 import MartletHealth
 package import MartletKeyTools
@@ -41,7 +42,7 @@ package struct ConsoleServer: Sendable {
       isReadOnly: isReadOnly,
       decoder: decoder
     )
-    var configuration = RPCServerConfiguration()
+    var configuration = RPCServerConfiguration(memory: MemoryPlan(.read()))
     configuration.httpBodyBytesMax = Self.requestBytesMax
     configuration.browsers = nil
     server = RPCServer(

@@ -55,7 +55,7 @@ extension PeerConfiguration {
 
   /// The configuration of the peer port.
   var server: RPCServerConfiguration {
-    var server = RPCServerConfiguration()
+    var server = RPCServerConfiguration(memory: memory)
     server.unknownServiceHint = ": \(Self.wrongPortHint)"
     server.firstBytesTimeout = ServerTLS.peerHandshakeTimeout
     server.messageBytesMax = messageBytesMax

@@ -31,10 +31,12 @@ package struct PeerConfiguration: Sendable {
   package var instance = PeerConfiguration.processInstance
   /// See `ReplicaConfiguration.leaderPriority`.
   package var leaderPriority = 0
+  /// Sizes the buffers of the peer port.
+  let memory: MemoryPlan
 
   /// The most bytes and the most messages that may wait for one stream to a peer; further messages are
   /// dropped. There is room for all that Raft may have in flight.
-  package var queuedBytesMax = MemoryBudget.process.scaled(80 << 20)
+  package var queuedBytesMax: Int
   package var queuedMessagesMax = 4096
   /// A batch is closed when it has this many bytes; one message always fits.
   package var batchBytesMax = 2 << 20
@@ -42,7 +44,7 @@ package struct PeerConfiguration: Sendable {
   /// largest request, and more.
   package var messageBytesMax = 64 << 20
   /// The most bytes of received messages that may wait for the replica; further messages are dropped.
-  package var receivedBytesMax: Int = min(128 << 20, (MemoryBudget.process.limitBytes ?? .max) / 32)
+  package var receivedBytesMax: Int
   /// The most parts of a snapshot that may be under way unanswered, and the size of one.
   package var snapshotChunksMax = 4
   package var snapshotChunkBytes = 1 << 20
@@ -70,10 +72,18 @@ package struct PeerConfiguration: Sendable {
   /// See `RPCClientConfiguration.sourceAddress`.
   package var sourceAddress: String?
 
-  package init(clusterID: ClusterID, memberID: MemberID, serverVersion: String) {
+  package init(
+    clusterID: ClusterID,
+    memberID: MemberID,
+    serverVersion: String,
+    memory: MemoryPlan = .unlimited
+  ) {
     self.clusterID = clusterID
     self.memberID = memberID
     self.serverVersion = serverVersion
+    self.memory = memory
+    queuedBytesMax = memory.peerQueueBytesMax
+    receivedBytesMax = memory.peerReceivedBytesMax
   }
 
   package static let processInstance = UInt64.random(in: 1 ... .max)

@@ -2,31 +2,21 @@ package import MartletBase
 import MartletRaft
 
 extension ReplicaConfiguration {
-  /// Smaller memtables would be flushed for each large value.
-  package static let memtableBytesMin = 1 << 20
-  static let storageBacklogBytesDefault: Int = 256 << 20
-
-  /// A backlog takes its memory twice, because LMDB keeps the pages of its largest transaction.
-  static func storageBacklogBytesMax(for budget: MemoryBudget) -> Int {
-    let share: Int = max((budget.limitBytes ?? .max) / 32, 2 * memtableBytesMin)
-    return min(storageBacklogBytesDefault, share)
-  }
-
-  /// Shrinks every limit on memory to its share of the budget.
-  package mutating func fit(to budget: MemoryBudget) {
-    memtableBytesMax = max(budget.scaled(memtableBytesMax), Self.memtableBytesMin)
-    storageBacklogBytesMax = min(storageBacklogBytesMax, Self.storageBacklogBytesMax(for: budget))
-    dataMemory = MemoryAllowance(budget)
-    unappliedBytesMax = budget.scaled(unappliedBytesMax)
-    heldProposalBytesMax = budget.scaled(heldProposalBytesMax)
-    urgentBytesReserved = budget.scaled(urgentBytesReserved)
-    unsealedLogBytesMax = budget.scaled(unsealedLogBytesMax)
-    catchUpBytesMax = budget.scaled(catchUpBytesMax)
-    snapshotHoldBytesMax = budget.scaled(snapshotHoldBytesMax)
-    grownHoldBytesMax = (budget.limitBytes ?? .max) / 8
-    raft.inflightBytesMax = budget.scaled(raft.inflightBytesMax)
-    raft.uncommittedBytesMax = budget.scaled(raft.uncommittedBytesMax)
-    raft.committedBytesMax = budget.scaled(raft.committedBytesMax)
+  /// Gives every limit on memory its share of the plan.
+  package mutating func fit(to memory: MemoryPlan) {
+    memtableBytesMax = memory.memtableBytesMax
+    storageBacklogBytesMax = memory.storageBacklogBytesMax
+    dataMemory = memory.data
+    unappliedBytesMax = memory.unappliedBytesMax
+    heldProposalBytesMax = memory.heldProposalBytesMax
+    urgentBytesReserved = memory.urgentProposalBytes
+    unsealedLogBytesMax = memory.unsealedLogBytesMax
+    catchUpBytesMax = memory.catchUpBytesMax
+    snapshotHoldBytesMax = memory.snapshotHoldBytesMax
+    grownHoldBytesMax = memory.grownHoldBytesMax
+    raft.inflightBytesMax = memory.inflightEntryBytesMax
+    raft.uncommittedBytesMax = memory.uncommittedBytesMax
+    raft.committedBytesMax = memory.committedBytesMax
   }
 
   /// How many bytes of entries are kept for the receiver of a snapshot. `storeBytes` is the size of the store without compression.

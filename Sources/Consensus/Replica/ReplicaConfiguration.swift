@@ -34,7 +34,7 @@ package struct ReplicaConfiguration: Sendable {
 
   /// A memtable is closed for flushing when it holds this many bytes. The store keeps the memory that
   /// its largest transaction needed, so a higher limit would cost memory permanently.
-  package var memtableBytesMax = 8 << 20
+  package var memtableBytesMax: Int = MemoryPlan.unlimited.memtableBytesMax
 
   /// A memtable is also closed when this many leases were granted, changed or ended since the last
   /// time.
@@ -53,27 +53,27 @@ package struct ReplicaConfiguration: Sendable {
   package var patienceTicks = 70
 
   /// Applying waits for the flusher when memtables hold this many bytes together.
-  package var storageBacklogBytesMax = Self.storageBacklogBytesDefault
+  package var storageBacklogBytesMax: Int = MemoryPlan.unlimited.storageBacklogBytesMax
 
   /// Proposals and appends are refused while this many bytes of committed entries wait to be applied.
-  package var unappliedBytesMax = 128 << 20
+  package var unappliedBytesMax: Int = MemoryPlan.unlimited.unappliedBytesMax
 
   /// Proposals are refused while this many bytes of them wait for a leader.
-  package var heldProposalBytesMax = 64 << 20
+  package var heldProposalBytesMax: Int = MemoryPlan.unlimited.heldProposalBytesMax
 
   /// Proposals are refused while this many entries of the log are not applied.
   package var unappliedEntriesMax: UInt64 = 100_000
 
   /// The part of Raft's limit on uncommitted bytes that is reserved for the member's own proposals
   /// (revocations, alarms), however many clients there are.
-  package var urgentBytesReserved = 16 << 20
+  package var urgentBytesReserved: Int = MemoryPlan.unlimited.urgentProposalBytes
 
   /// The cluster's version as it appears in answers, such as `3.6`.
   package var clusterVersion = ""
 
   /// A memtable is closed, however little it holds, when this many bytes of entries were applied since
   /// the last time. Otherwise requests that change nothing would make the log grow without bound.
-  package var unsealedLogBytesMax = 64 << 20
+  package var unsealedLogBytesMax: Int = MemoryPlan.unlimited.unsealedLogBytesMax
 
   /// A memtable is closed after this many applied entries, which bounds what a restart has to replay.
   package var unsealedEntriesMax: UInt64 = 1_000_000
@@ -85,10 +85,10 @@ package struct ReplicaConfiguration: Sendable {
   package var catchUpEntriesMax: UInt64 = 5000
 
   /// Fewer applied entries stay when they have more than this many bytes together.
-  package var catchUpBytesMax = 32 << 20
+  package var catchUpBytesMax: Int = MemoryPlan.unlimited.catchUpBytesMax
 
   /// While a snapshot is being sent to a member, entries after it stay in memory up to this many bytes.
-  package var snapshotHoldBytesMax = 256 << 20
+  package var snapshotHoldBytesMax: Int = MemoryPlan.unlimited.snapshotHoldBytesMax
   /// A large store takes longer to send, so that limit grows with the store, up to this many bytes.
   package var grownHoldBytesMax = 0
   /// How fast those entries are released afterwards. Freeing a gigabyte of memory or of log files at once stops the member for seconds.
@@ -100,7 +100,7 @@ package struct ReplicaConfiguration: Sendable {
   /// How many bytes of entries are applied under one hold of the store's lock, roughly. Readers and
   /// other writers wait for the lock meanwhile. The limits of unflushed data are checked between batches, so a batch
   /// must not be larger than the smallest memtable.
-  package static let applyBatchBytesMax = memtableBytesMin
+  package static let applyBatchBytesMax = MemoryPlan.memtableBytesMin
 
   /// Once a response has this many bytes, further key-value pairs in it are read after the change, and
   /// not while the store's lock is held. For large pairs the limit applies to all answers of a turn

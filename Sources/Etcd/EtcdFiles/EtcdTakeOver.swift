@@ -26,6 +26,8 @@ package struct EtcdTakeOver {
   package var logDirectory: String?
   /// The shortest time to live that a lease gets, in seconds.
   package var leaseSecondsMin: Int64 = 2
+  /// A member passes its plan. The default suits a tool.
+  package var memory: MemoryPlan = MemoryPlan(.read())
   /// The member's peer URLs if it is going to continue alone (`--force-new-cluster`). As in etcd, it then need not be
   /// among the members that the files name.
   package var newClusterPeerURLs: [String]?
@@ -243,8 +245,8 @@ package struct EtcdTakeOver {
   }
 
   /// For the store that a conversion writes.
-  package static func options(key: SecretKey?) -> LMDBStorage.Options {
-    var options = LMDBStorage.Options()
+  package static func options(key: SecretKey?, memory: MemoryPlan) -> LMDBStorage.Options {
+    var options = LMDBStorage.Options(memory: memory)
     options.syncsCommits = false
     options.encoding.key = key
     return options
@@ -258,7 +260,7 @@ package struct EtcdTakeOver {
     let state = source.state
     let owner = source.state.owner
     var v2: EtcdV2Copy = source.v2
-    let options: LMDBStorage.Options = Self.options(key: directory.dataKey)
+    let options: LMDBStorage.Options = Self.options(key: directory.dataKey, memory: memory)
     let base = try LMDBStorage(path: directory.databaseFile, options: options)
     defer { base.close() }
     var loading = EtcdLoading(state.content, in: state.file, path: state.databasePath)

@@ -138,7 +138,7 @@ package struct BackupRestore {
       let end = catalog.span?.last.index, replay.position.index < end
     else { return [] }
     let location = BackupLocation(source.location.target, catalog.history)
-    let history = BackupSource(location, in: source.store, keys: source.keys)
+    let history = BackupSource(location, in: source.store, keys: source.keys, memory: source.memory)
     let scratch = try ScratchDirectory(in: scratchParent, isEncrypted: !source.keys.isEmpty)
     func credentials(until limit: ReplayLimit?) throws -> MetadataChanges {
       let latest = try scratch.replay(

@@ -43,7 +43,10 @@ package struct TakeOverRehearsal {
     let file = try source.openBolt()
     let content = try EtcdContent(reading: file, path: source.path)
     try content.names.requireNoCollision()
-    var options: LMDBStorage.Options = EtcdTakeOver.options(key: scratch.key)
+    var options: LMDBStorage.Options = EtcdTakeOver.options(
+      key: scratch.key,
+      memory: MemoryPlan(.read())
+    )
     let base = try LMDBStorage(path: scratch.newStorePath(), options: options)
     _ = try EtcdLoading(content, in: file, path: source.path).run(
       into: base,

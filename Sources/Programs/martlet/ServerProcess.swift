@@ -49,7 +49,11 @@ enum ServerProcess {
       let resolved = try loaded.configuration.resolve()
       let isInteractive = Greeting.replacesLog(of: loaded)
       let settings = isInteractive ? Greeting.logSettings : resolved.logSettings
-      let (logger, control) = try prepare(settings, loaded.notices)
+      let (logger, control) = try prepare(
+        settings,
+        loaded.notices,
+        memoryLimitBytes: loaded.configuration.memoryLimitBytes
+      )
       if isInteractive { printError(Greeting.starting(resolved)) }
       let isKnownCopy: Bool =
         RepairFiles(dataDirectory: resolved.dataDirectoryPath).copyMark?.preventsStart == true
@@ -95,11 +99,12 @@ enum ServerProcess {
   /// Sets up the log, the metrics and the allocator of this process.
   private static func prepare(
     _ settings: LogSettings,
-    _ notices: [ConfigurationNotice]
+    _ notices: [ConfigurationNotice],
+    memoryLimitBytes: Int = 0
   ) throws -> (Logger, LogLevelControl) {
     let (logger, control) = try ServerLogHandler.logger(label: "martlet", settings: settings)
     MetricsBackend.bootstrap()
-    EmbeddedMember.configureProcess()
+    EmbeddedMember.configureProcess(memoryLimitBytes: memoryLimitBytes)
     for notice in notices { notice.log(to: logger) }
     return (logger, control)
   }

@@ -43,7 +43,9 @@ struct BackupURLOption: ParsableArguments {
       getenv($0).map { String(cString: $0) }
     }
     return try SignalHandler.interrupting(store) {
-      try body(BackupSource(location, in: store, keys: keys).withFormerKeys())
+      try body(
+        BackupSource(location, in: store, keys: keys, memory: MemoryPlan(.read())).withFormerKeys()
+      )
     }
   }
 }

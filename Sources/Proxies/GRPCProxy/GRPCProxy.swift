@@ -4,6 +4,7 @@ import MartletProto
 import MartletRPC
 import MartletRPCServer
 import MartletSockets
+import MartletStorage
 import NIOCore
 
 /// A server of etcd's API that stores no data: it forwards calls to the servers of a cluster, and
@@ -31,9 +32,11 @@ final class GRPCProxy: Sendable {
     self.configuration = configuration
     self.logger = logger
     let eventLoop = group.next()
+    let memory = ProxyMemory(MemoryPlan(.read(), statedBytes: configuration.memoryLimitBytes))
     upstream = Upstream(
       endpoints: endpoints,
-      configuration: configuration.client,
+      configuration: configuration.client(memory),
+      memory: memory,
       ownUser: ownUser,
       eventLoop: eventLoop,
       logger: logger
@@ -41,7 +44,7 @@ final class GRPCProxy: Sendable {
     proxy = ProxyLoop(configuration, upstream: upstream)
     server = RPCServer(
       group: eventLoop,
-      configuration: configuration.server,
+      configuration: configuration.server(memory),
       httpHandler: ProxyEndpoints(proxy: proxy)
     ) { reason in
       logger.warning("connections are refused", metadata: ["reason": "\(reason)"])
@@ -59,6 +62,7 @@ final class GRPCProxy: Sendable {
       Reflection.register(on: loop)
     }
     let result = await withDiscardingTaskGroup(returning: Result<Void, any Error>.self) { tasks in
+      tasks.addTask { await self.followMemoryLimit() }
       for job in jobs { tasks.addTask { await job() } }
       if !configuration.resolverPrefix.isEmpty {
         let registrar = Registrar(configuration: configuration, upstream: upstream, logger: logger)
@@ -74,6 +78,18 @@ final class GRPCProxy: Sendable {
     try? await upstream.eventLoop.submit { [upstream] in upstream.shutdown() }.get()
     logger.info("the proxy has stopped")
     try result.get()
+  }
+
+  /// Runs until the task is cancelled.
+  private func followMemoryLimit() async {
+    while await Task.waitForTick(every: .seconds(1)) {
+      guard let plan = upstream.memory.gauge.poll() else { continue }
+      upstream.eventLoop.execute { self.proxy.follow(plan) }
+      logger.notice(
+        "the memory limit has changed",
+        metadata: ["memory-limit-bytes": "\(plan.limitBytes ?? 0)"]
+      )
+    }
   }
 
   /// Binds an address, and returns the address that was bound. Unless it `servesCalls`, it has only
@@ -103,21 +119,21 @@ extension ProxyConfiguration {
   private static let windowBytes: UInt32 = (1 << 31) - 1
   private static let streamWindowBytes: UInt32 = 1 << 20
 
-  var server: RPCServerConfiguration {
-    var server = RPCServerConfiguration()
+  func server(_ memory: ProxyMemory) -> RPCServerConfiguration {
+    var server = RPCServerConfiguration(memory: memory.plan)
     server.messageBytesMax = sendBytesMax + Self.overheadBytes
     server.concurrentStreamsMax = concurrentStreamsMax
-    server.memoryGuard = ProxyMemory.memoryGuard
+    server.memoryGuard = memory.memoryGuard
     server.keepaliveMinTime = keepaliveMinTime
     server.keepaliveInterval = keepaliveInterval
     server.keepaliveTimeout = keepaliveTimeout
     return server
   }
 
-  var client: RPCClientConfiguration {
+  func client(_ memory: ProxyMemory) -> RPCClientConfiguration {
     var client = RPCClientConfiguration()
-    client.messageBytesMax = min(receiveBytesMax, ProxyMemory.responseBytesMax)
-    client.mayGather = { ProxyMemory.hasRoom(for: $0) }
+    client.messageBytesMax = min(receiveBytesMax, memory.plan.proxyResponseBytesMax)
+    client.mayGather = { memory.hasRoom(for: $0) }
     client.connectTimeout = connectTimeout
     // Other endpoints are tried meanwhile, so a busy member may take longer.
     client.handshakeTimeout = connectTimeout * 4

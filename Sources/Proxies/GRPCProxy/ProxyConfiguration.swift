@@ -1,4 +1,3 @@
-import MartletBase
 import NIOCore
 
 /// The settings and limits of a proxy.
@@ -20,9 +19,10 @@ struct ProxyConfiguration: Sendable {
   /// Whether serializable reads never return an older revision than an earlier read. When a
   /// response is too old, another server is asked. The cache is not used then.
   var ordersSerializableReads = false
-  /// The most responses in the cache, and their total size in bytes.
+  /// The most responses in the cache.
   var cacheEntriesMax = 2048
-  var cacheBytesMax = MemoryBudget.process.scaled(64 << 20)
+  /// The value of `--memory-limit-bytes`.
+  var memoryLimitBytes: Int = 0
   /// The most calls that one connection may have open at the same time.
   var concurrentStreamsMax: UInt32 = 16_384
   /// For these three settings see `RPCServerConfiguration`.

@@ -134,6 +134,13 @@ extension ProxyPlan {
       "",
       "Ensure serializable reads have monotonically increasing store revisions across endpoints."
     ),
+    Flag(
+      "memory-limit-bytes",
+      .integer,
+      "",
+      "Memory that the proxy may use, at least 64 MiB (0: the limit of its cgroup or machine)",
+      range: 0...Int.max
+    ),
     Flag("debug", .bool, "", "Enable debug-level logging for grpc-proxy."),
     Flag(leasingFlag, "Key prefix for leasing, which is not supported"),
     Flag("enable-pprof", .bool, "", "No effect: Go profiling is not available"),

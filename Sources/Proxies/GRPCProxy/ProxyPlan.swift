@@ -86,6 +86,10 @@ package struct ProxyPlan: ProxyService {
     guard !hasPrefix || !configuration.advertisedURL.isEmpty else {
       throw FlagError("invalid advertise-client-url \"\"")
     }
+    configuration.memoryLimitBytes = Int(values.integer("memory-limit-bytes"))
+    guard !(1..<MemoryPlan.limitBytesMin).contains(configuration.memoryLimitBytes) else {
+      throw FlagError("--memory-limit-bytes must be at least \(MemoryPlan.limitBytesMin), or 0")
+    }
     configuration.sendBytesMax = Int(values.integer("max-send-bytes"))
     configuration.receiveBytesMax = Int(values.integer("max-recv-bytes"))
     configuration.concurrentStreamsMax = min(

@@ -1,3 +1,5 @@
+import MartletBase
+
 /// The checked flags of the audit log.
 package struct AuditSettings: Equatable, Sendable {
   package let path: String
@@ -5,6 +7,8 @@ package struct AuditSettings: Equatable, Sendable {
   package let readPrefixes: [[UInt8]]
   /// Nil if the member does not rotate the file.
   package let rotation: LogRotation?
+  /// The most bytes of lines that wait for the disk.
+  package let bufferBytesMax: Int
 
   /// May end a prefix in `--audit-reads`, and alone stands for all keys.
   fileprivate static let wildcard = UInt8(ascii: "*")
@@ -13,6 +17,7 @@ package struct AuditSettings: Equatable, Sendable {
   package init?(_ source: ServerConfiguration) {
     guard !source.auditLog.isEmpty else { return nil }
     path = source.auditLog
+    bufferBytesMax = source.memory.auditBufferBytesMax
     readPrefixes = source.auditReads.map { Array($0.utf8.prefix { $0 != Self.wildcard }) }
     var rotation = LogRotation()
     rotation.fileBytesMax = source.auditLogMaxSizeMebibytes << 20

@@ -242,6 +242,12 @@ package enum FlagTable {
       "Compress values in the store with zstd. Not in etcd."
     ),
     ServerFlag(
+      "memory-limit-bytes",
+      .integer(\.memoryLimitBytes),
+      "Memory that the member may use where it shares its machine, at least 64 MiB (0: the limit "
+        + "of its cgroup, or the machine's memory). Not in etcd."
+    ),
+    ServerFlag(
       "store-cache-bytes",
       .integer(\.storeCacheBytes),
       "Memory for decompressed values that were read recently (0: none). Half as much again "

@@ -1,3 +1,4 @@
+package import MartletBase
 package import MartletMemberFiles
 package import MartletMembership
 import MartletObjectStore
@@ -35,6 +36,10 @@ package struct ResolvedConfiguration: Sendable {
 
   /// The quota that 0 stands for: 2 GiB.
   package static let quotaBytesDefault = 2 << 30
+
+  package mutating func use(_ memory: MemoryPlan) {
+    source.memory = memory
+  }
 
   /// The advertised client URLs with the peer port. etcd 3.5 serves clients there too.
   package var unservedClientURLs: [String] {

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletFlags
 import MartletReplica
 
@@ -46,6 +47,10 @@ extension ServerConfiguration {
             + "Remove it: a downgrade to the previous release needs no lower level."
         )
       )
+    }
+    if memoryLimitBytes != 0 {
+      let range: ClosedRange<Int> = MemoryPlan.limitBytesMin...Int.max
+      errors.attempt(try Self.check(memoryLimitBytes, in: range, "memory-limit-bytes"))
     }
     errors.attempt(try Self.check(storeCacheBytes, in: 0...Int.max, "store-cache-bytes"))
     errors.attempt(

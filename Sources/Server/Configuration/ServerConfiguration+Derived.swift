@@ -46,7 +46,9 @@ extension ServerConfiguration {
 
   /// The limit of the entries that wait for their upload. An outage of the target fills it on all members at once, so it
   /// must fit into the memory whatever the flag says.
-  package var effectiveBackupBufferBytes: Int { MemoryBudget.process.capped(backupBufferBytes) }
+  package var effectiveBackupBufferBytes: Int {
+    min(backupBufferBytes, memory.backupBufferBytesMax)
+  }
 
   /// The files with the backup's keys, the one that encrypts first. Empty without encryption.
   package var effectiveBackupKeyFiles: [String] {

@@ -1,4 +1,4 @@
-import MartletBase
+package import MartletBase
 
 /// All settings of a member. `ServerConfiguration()` has the flags' defaults; a program that embeds
 /// a member changes what it needs.
@@ -21,9 +21,22 @@ public struct ServerConfiguration: Hashable, Sendable {
   /// Whether values are compressed when they are written to the store. Compressed ones can always be read.
   public var compressesStore = true
   /// The memory for decompressed values that were read recently, in bytes. The default shrinks with the memory limit.
-  public var storeCacheBytes = MemoryBudget.process.scaled(64 << 20)
+  public var storeCacheBytes: Int {
+    get { chosenStoreCacheBytes ?? memory.storeCacheBytes }
+    set { chosenStoreCacheBytes = newValue }
+  }
+  private var chosenStoreCacheBytes: Int?
+  /// The most memory that the member plans to use, in bytes, and at least 64 MiB. With 0, it is the limit of the process's cgroup or the
+  /// machine's memory, which no value can raise. Set it where a member shares its machine or its process.
+  public var memoryLimitBytes: Int = 0
+  /// Set by each start of the member, from `memoryLimitBytes` and the system's limits.
+  package var memory: MemoryPlan = .unlimited
   /// These have no flags, because only tests have reasons to change them.
-  package var limits = OverloadLimits()
+  package var limits: OverloadLimits {
+    get { chosenLimits ?? OverloadLimits(memory: memory) }
+    set { chosenLimits = newValue }
+  }
+  private var chosenLimits: OverloadLimits?
   /// The most applied entries before the store is flushed, so that older log entries can be
   /// deleted. With the default, or 0, the memory that unflushed writes take decides.
   public var snapshotCount = Self.snapshotCountDefault
@@ -165,7 +178,11 @@ public struct ServerConfiguration: Hashable, Sendable {
   public var backupKeyFiles: [String] = []
   /// The most memory, in bytes, for log entries that wait for their upload. The default shrinks with the memory limit,
   /// and no value takes more than a quarter of it.
-  public var backupBufferBytes = MemoryBudget.process.scaled(256 << 20)
+  public var backupBufferBytes: Int {
+    get { chosenBackupBufferBytes ?? memory.backupBufferBytes }
+    set { chosenBackupBufferBytes = newValue }
+  }
+  private var chosenBackupBufferBytes: Int?
   /// The URL of a backup that this member follows as a read-only standby. Empty: it is an ordinary member.
   public var standbyOf = ""
   /// Whether a standby may store an encrypted backup's data without `encryptionKeyFile`.

@@ -93,8 +93,16 @@ package struct ServerFlag: Sendable {
 
   /// The flag's value as it is written on a command line; nil if that is the default.
   package func changedText(in configuration: ServerConfiguration) -> String? {
+    var defaults = ServerConfiguration()
+    defaults.memory = configuration.memory
     let text = kind.text(in: configuration)
-    return text == kind.text(in: ServerConfiguration()) ? nil : text
+    return text == kind.text(in: defaults) ? nil : text
+  }
+
+  /// The flag's value, also if it is a default that has shrunk with the memory limit.
+  package func text(in configuration: ServerConfiguration) -> String {
+    let text: String = kind.text(in: configuration)
+    return text == kind.text(in: ServerConfiguration()) ? defaultText : text
   }
 }
 

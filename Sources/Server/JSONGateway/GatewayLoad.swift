@@ -1,4 +1,4 @@
-import MartletBase
+package import MartletBase
 import Synchronization
 
 /// The limits on the gateway's concurrent work.
@@ -6,12 +6,17 @@ package struct GatewayLimits: Sendable {
   /// Calls in flight, including streams.
   package var callsMax = 8192
   /// Bytes of request bodies held for all calls together.
-  package var bodyBytesMax = MemoryBudget.process.scaled(128 << 20)
+  package var bodyBytesMax: Int
   /// Bytes held for one request that is answered while it arrives: the limit on each of its messages.
   package var arrivingBytesMax = Self.messageBytesMax
   static let messageBytesMax = 4 << 20
+  /// A shorter message of a watch is written at once, because some clients take each chunk of the body for a message.
+  let lineBytesMax: Int
 
-  package init() {}
+  package init(memory: MemoryPlan = .unlimited) {
+    bodyBytesMax = memory.jsonBodyBytesMax
+    lineBytesMax = memory.jsonLineBytesMax
+  }
 }
 
 /// Counts the calls in flight and the bytes held for them, and rejects calls beyond the limits.
@@ -22,7 +27,7 @@ final class GatewayLoad: Sendable {
     var bodyBytes = 0
   }
 
-  private let limits: GatewayLimits
+  let limits: GatewayLimits
   private let state = Mutex(State())
 
   init(_ limits: GatewayLimits) {

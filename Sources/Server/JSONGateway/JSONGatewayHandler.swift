@@ -134,7 +134,7 @@ package final class JSONGatewayHandler: Sendable {
         let call: StreamingCall<RawMessage, RawMessage> = try await client.bidirectional(
           path,
           options: options,
-          division: StreamLines.division(for: method.response)
+          division: StreamLines.division(for: method.response, load.limits)
         )
         responses = call.responses
         sender = Self.send(first, then: messages, on: call)
@@ -143,7 +143,7 @@ package final class JSONGatewayHandler: Sendable {
           path,
           RawMessage(first ?? []),
           options: options,
-          division: StreamLines.division(for: method.response)
+          division: StreamLines.division(for: method.response, load.limits)
         )
         sender = nil
       }

@@ -5,9 +5,6 @@ import MartletRPC
 
 /// The responses of a streaming call as lines of JSON, of which a long one is made in pieces.
 struct StreamLines: Sendable {
-  /// A shorter message is written at once, because some clients take each chunk of the body for a message.
-  private static let wholeBytesMax: Int = max(MemoryBudget.process.scaled(16 << 20), 4 << 20)
-
   private let descriptor: MessageDescriptor
   private var messages: ArrivingStream
   /// Converts the current long message; nil between lines.
@@ -19,10 +16,13 @@ struct StreamLines: Sendable {
   }
 
   /// How a call must return responses of this type.
-  static func division(for descriptor: MessageDescriptor) -> ResponseDivision {
+  static func division(
+    for descriptor: MessageDescriptor,
+    _ limits: GatewayLimits
+  ) -> ResponseDivision {
     // The services limit the messages of other streams, and do not always write their fields in order.
     let isWatch: Bool = descriptor.name == Etcdserverpb.WatchResponse.messageName
-    return isWatch ? .longMessagesInParts(wholeBytesMax: wholeBytesMax) : .messages
+    return isWatch ? .longMessagesInParts(wholeBytesMax: limits.lineBytesMax) : .messages
   }
 
   /// Whether the last line is incomplete.

@@ -1,8 +1,32 @@
+import MartletBase
+import MartletConfiguration
 import MartletStorage
+import Synchronization
 
 extension EmbeddedMember {
-  /// Configures the allocator of a process that runs only a member. A program that embeds one keeps its own settings.
-  package static func configureProcess() {
-    Heap.keepFreedMemory()
+  fileprivate static let ownsProcess = Atomic<Bool>(false)
+
+  /// Configures the memory of a process that runs only a member. A program that embeds one keeps its own settings.
+  package static func configureProcess(memoryLimitBytes: Int) {
+    ownsProcess.store(true, ordering: .relaxed)
+    disableHugePages()
+    Heap.keepFreedMemory(MemoryPlan(.read(), statedBytes: memoryLimitBytes))
+  }
+
+  /// Also for the processes of proxies.
+  package static func disableHugePages() {
+    Heap.disableHugePages()
+  }
+}
+
+extension ResolvedConfiguration {
+  /// Makes the plan for a start of the member.
+  mutating func planMemory() {
+    let ownsProcess: Bool = EmbeddedMember.ownsProcess.load(ordering: .relaxed)
+    use(MemoryPlan(.read(), statedBytes: source.memoryLimitBytes, isEmbedded: !ownsProcess))
+    guard ownsProcess else { return }
+    Heap.keepFreedMemory(source.memory)
+    // The last run in this process may have had more memory.
+    Heap.shrink()
   }
 }

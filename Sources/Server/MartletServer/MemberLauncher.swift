@@ -44,9 +44,15 @@ struct MemberLauncher: Sendable {
 
   /// Returns once the member serves clients. `diagnosis` is the damage that has ended its previous run in this process.
   func launch(after diagnosis: Diagnosis?) async throws -> ServingMember {
+    var planned = self
+    planned.configuration.planMemory()
+    return try await planned.run(after: diagnosis)
+  }
+
+  private func run(after diagnosis: Diagnosis?) async throws -> ServingMember {
     var diagnosis = diagnosis
     while true {
-      let group = try EventLoops.acquire(threadCount: OverloadLimits.eventLoopCount)
+      let group = try EventLoops.acquire(threadCount: configuration.source.memory.eventLoopCount)
       let runtime: MemberRuntime
       do {
         runtime = try await makeRuntime(after: diagnosis)

@@ -31,7 +31,7 @@ extension MemberRuntime {
       DiskGauges(member.directory, metrics: member.metrics).run,
       context.space.run,
       PeerMemoryMonitor(member: local, quota: member.quota).run,
-      HeapShrinker(quota: member.quota).run,
+      context.memoryMonitor.run,
       { [member] in await member.defragmenter.run(quota: member.quota) },
       StoreConverter(context.base, below: context.storage, of: local).run,
       member.bookkeeper.run,

@@ -177,13 +177,16 @@ extension MemberRuntime {
     self.clientPort.withLock { $0 = clientPort }
     let server = RPCServer(
       group: group,
-      configuration: Self.serverConfiguration(configuration.source),
+      configuration: serverConfiguration(configuration.source),
       httpHandler: HostFilter(clientPort, hosts: configuration.source.hostWhitelist)
     ) { [logger = context.logger] reason in
       logger.warning("client connections are refused", metadata: ["reason": "\(reason)"])
     }
     if configuration.source.enableGRPCGateway {
-      clientPort.serve(JSONGatewayHandler(services: ServiceDescriptor.all, server: server))
+      let limits = GatewayLimits(memory: configuration.source.memory)
+      clientPort.serve(
+        JSONGatewayHandler(services: ServiceDescriptor.all, server: server, limits: limits)
+      )
     }
     let v2Layout = KeyLayout(prefix: configuration.source.v2Prefix)
     let v2 = V2API(
@@ -265,8 +268,8 @@ extension MemberRuntime {
     )
   }
 
-  private static func serverConfiguration(_ source: ServerConfiguration) -> RPCServerConfiguration {
-    var configuration = RPCServerConfiguration()
+  private func serverConfiguration(_ source: ServerConfiguration) -> RPCServerConfiguration {
+    var configuration = RPCServerConfiguration(memory: source.memory)
     let advertised: [String] = source.advertiseClientURLs.compactMap { try? ServerURL($0).host }
     configuration.browsers = BrowserPolicy(
       origins: source.cors,
@@ -280,9 +283,13 @@ extension MemberRuntime {
       min(source.maxConcurrentStreams, Int(configuration.concurrentStreamsMax))
     )
     configuration.bufferedBytesPerConnectionMax = source.limits.connectionBufferedBytesMax
-    configuration.memoryGuard = MemoryBudget.process.limitBytes.map { limitBytes in
-      MemoryGuard(
-        MemoryPolicy(limitBytes: limitBytes, loopCount: OverloadLimits.eventLoopCount),
+    configuration.memoryGuard = source.memory.processLimitBytes.map { limitBytes in
+      let loopCount: Int = source.memory.eventLoopCount
+      return MemoryGuard(
+        memory: source.memory,
+        policy: { [gauge = context.memory] in
+          MemoryPolicy(limitBytes: gauge.plan.processLimitBytes ?? limitBytes, loopCount: loopCount)
+        },
         usedBytes: { Heap.anonymousBytes },
         release: { Heap.shrink() }
       )

@@ -73,7 +73,6 @@ final class MemberRuntime: Sendable {
       configuration,
       directory: directory,
       plan: opening,
-      loopCount: OverloadLimits.eventLoopCount,
       logger: logger
     )
     do {

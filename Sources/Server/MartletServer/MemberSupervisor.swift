@@ -9,7 +9,7 @@ import MartletTelemetry
 import MartletThreads
 import Synchronization
 
-/// Keeps a member running in this process: stops it and starts it again for a repair, and for a standby's promotion.
+/// Keeps a member running in this process: stops it and starts it again for a repair, a standby's promotion, or a lower memory limit.
 final class MemberSupervisor: Sendable {
   /// Why the member has ended for good.
   let failure = FailureLatch()
@@ -84,19 +84,31 @@ final class MemberSupervisor: Sendable {
     }
   }
 
-  /// Waits until the member fails. Returns nil unless the reason is damage or a promotion.
+  /// Waits until the member fails or must restart. Returns nil unless the reason is damage, a promotion or the memory limit.
   private func stopForRestart() async -> (isPromoted: Bool, diagnosis: Diagnosis?)? {
-    guard let member = current.withLock({ $0 }),
-      let reason = await member.runtime.member.fatal.wait()
-    else { return nil }
+    guard let member = current.withLock({ $0 }) else { return nil }
+    let fatal: FailureLatch = member.runtime.member.fatal
+    let restart: FailureLatch = member.runtime.context.memoryMonitor.restart
+    guard let reason = await Self.firstReason(of: [fatal, restart]) else { return nil }
+    if fatal.reason == nil { logger.warning("\(reason)") }
     let standby = member.runtime.context.standby
-    guard member.runtime.member.mustRepair || standby?.isPromoted == true else {
-      failure.fail(reason)
+    guard member.runtime.member.mustRepair || standby?.isPromoted == true || fatal.reason == nil
+    else {
+      failure.fail(fatal.reason ?? reason)
       return nil
     }
     current.withLock { $0 = nil }
     // A task of its own, because cancellation must not cut the stop short.
     await Task { await member.stop() }.value
     return (standby?.isPromoted == true, member.runtime.member.diagnosis)
+  }
+
+  /// Nil if the task is cancelled.
+  private static func firstReason(of latches: [FailureLatch]) async -> String? {
+    await withTaskGroup(of: String?.self) { group in
+      for latch in latches { group.addTask { await latch.wait() } }
+      defer { group.cancelAll() }
+      return await group.next() ?? nil
+    }
   }
 }

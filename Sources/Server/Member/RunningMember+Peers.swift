@@ -107,7 +107,12 @@ extension PeerConfiguration {
     serverVersion: String,
     _ source: ServerConfiguration
   ) {
-    self.init(clusterID: clusterID, memberID: memberID, serverVersion: serverVersion)
+    self.init(
+      clusterID: clusterID,
+      memberID: memberID,
+      serverVersion: serverVersion,
+      memory: source.memory
+    )
     keepaliveTimeout = TimeAmount(source.raftWriteTimeout)
     listeningKeepaliveTimeout = TimeAmount(source.raftReadTimeout)
     leaderPriority = source.leaderPriority

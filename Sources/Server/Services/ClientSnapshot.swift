@@ -70,7 +70,7 @@ final class ClientSnapshot: ResponseSource, @unchecked Sendable {
   var worksAhead: Bool { pace.isFast }
 
   private var hasSpareMemory: Bool {
-    !MemoryBudget.process.isReduced && shared.responses.isOpen
+    !shared.settings.memory.isReduced && shared.responses.isOpen
       && shared.base.exportCount <= Self.fastCountMax
   }
 

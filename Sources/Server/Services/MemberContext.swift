@@ -34,6 +34,8 @@ package final class MemberContext: Sendable {
   let proposalLimiter: ProposalLimiter
   package let quota: StoreQuota
   package let space: SpaceMonitor
+  package let memory: MemoryGauge
+  package let memoryMonitor: MemoryMonitor
   let responses: ResponseBudget
   package let readers: ReaderPool
   package let hasher: StoreHasher
@@ -75,17 +77,20 @@ package final class MemberContext: Sendable {
     store = opened.store
     storage = opened.storage
     base = opened.base
+    memory = opened.memory
     leases = opened.machine.leases
     leaderLeases = LeaderLeases(local, leases)
     settings = ServiceSettings(configuration, databaseDirectory: opened.directory.databasePath)
     self.tokens = tokens
     let passwords = try PasswordHasher(
       cost: configuration.source.bcryptCost,
-      threadCount: max(1, ProcessorLimit.count / Self.coresPerHashingThread)
+      threadCount: max(1, settings.memory.processorCount / Self.coresPerHashingThread),
+      processorCount: settings.memory.processorCount
     )
     self.passwords = passwords
     proposalLimiter = member.proposalLimiter
     quota = member.quota
+    memoryMonitor = MemoryMonitor(local, quota: quota, gauge: memory)
     space = SpaceMonitor(
       local,
       quota: quota,

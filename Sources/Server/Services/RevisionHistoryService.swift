@@ -150,7 +150,9 @@ final class RevisionHistoryService: HistoryService {
 
   /// Counts a request as in progress, or ends the call when there are too many.
   private func takeSlot(bytes: Int, _ call: ServerCall) -> Slot? {
-    guard backlog.bytes.load(ordering: .relaxed) < Backlog.bytesMax else {
+    guard
+      backlog.bytes.load(ordering: .relaxed) < loop.shared.settings.memory.historyRequestBytesMax
+    else {
       call.finish(RPCStatus(.tooManyRequests))
       return nil
     }
@@ -160,7 +162,6 @@ final class RevisionHistoryService: HistoryService {
 
 /// The approximate memory of an event loop's requests in progress, which also bounds their work in the reader pool.
 private final class Backlog: Sendable {
-  static let bytesMax = MemoryBudget.process.scaled(16 << 20)
   /// The cost of a request and of each change in it, in addition to the encoded size.
   static let requestBytes = 4096
   static let changeBytes = 256

@@ -1,4 +1,4 @@
-import MartletBase
+package import MartletBase
 package import MartletConfiguration
 
 /// The settings that the services need.
@@ -16,6 +16,8 @@ package struct ServiceSettings: Sendable {
   /// Requests that take at least this long are listed by `martletctl slow`.
   var slowRequestDuration: Duration
   var limits: OverloadLimits
+  /// The plan of the start. `MemberContext.memory` has the present limit.
+  package let memory: MemoryPlan
   /// The folder with the store's file.
   package var databaseDirectory: String
   package var dataDirectory: String
@@ -32,6 +34,7 @@ package struct ServiceSettings: Sendable {
     watchProgressNotifyInterval = source.watchProgressNotifyInterval
     slowRequestDuration = source.warningUnaryRequestDuration
     limits = source.limits
+    memory = source.memory
     self.databaseDirectory = databaseDirectory
     dataDirectory = configuration.dataDirectoryPath
     managed = source.managed

@@ -10,11 +10,20 @@ struct EventHistory: Sendable {
   private var byteCount = 0
 
   private static let eventsMax = 1000
-  private static let bytesMax = MemoryBudget.process.scaled(16 << 20)
+  private let bytesMax: Int
 
-  init(after index: Int64) {
+  init(after index: Int64, memory: MemoryPlan = .unlimited) {
     firstIndex = index + 1
     lastIndex = index
+    bytesMax = memory.v2HistoryBytesMax
+  }
+
+  /// Discards all events.
+  mutating func restart(after index: Int64) {
+    firstIndex = index + 1
+    lastIndex = index
+    events = []
+    byteCount = 0
   }
 
   mutating func append(_ event: NodeEvent) {
@@ -25,9 +34,9 @@ struct EventHistory: Sendable {
     events.append(event)
     byteCount += event.json.count
     lastIndex = event.event.index
-    guard events.count > 2 * Self.eventsMax || byteCount > 2 * Self.bytesMax else { return }
+    guard events.count > 2 * Self.eventsMax || byteCount > 2 * bytesMax else { return }
     var count = 0
-    while events.count - count > Self.eventsMax || byteCount > Self.bytesMax {
+    while events.count - count > Self.eventsMax || byteCount > bytesMax {
       byteCount -= events[count].json.count
       count += 1
     }

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletProto
 import MartletRPC
 import Synchronization
@@ -29,7 +30,7 @@ final class EventHub: Sendable {
   }
 
   let calls: StoreCalls
-  private let state = Mutex(State(history: EventHistory(after: 0)))
+  private let state: Mutex<State>
 
   private let isReviewPlanned = Atomic<Bool>(false)
 
@@ -38,6 +39,7 @@ final class EventHub: Sendable {
 
   init(_ calls: StoreCalls) {
     self.calls = calls
+    state = Mutex(State(history: EventHistory(after: 0, memory: calls.host.memory)))
     calls.host.observeAuth { [weak self] in self?.planReview() }
   }
 
@@ -54,7 +56,7 @@ final class EventHub: Sendable {
   func enter(_ watcher: KeysWatcher, from index: Int64, storeIndex: Int64) -> Bool {
     state.withLock { state in
       if state.reading == nil {
-        state.history = EventHistory(after: storeIndex)
+        state.history.restart(after: storeIndex)
         state.reading = Task { [weak self, calls] in
           await Self.read(calls, from: storeIndex + 1) { [weak self] in self }
         }
@@ -126,7 +128,10 @@ final class EventHub: Sendable {
     while !Task.isCancelled {
       do {
         let call = try await calls.watch(from: next)
-        var assembler = RevisionAssembler(calls.layout)
+        var assembler = RevisionAssembler(
+          calls.layout,
+          bytesMax: calls.host.memory.v2RevisionBytesMax
+        )
         for try await response in call.responses {
           guard let hub = hub(), !Task.isCancelled else { return }
           if response.canceled {
@@ -165,7 +170,7 @@ final class EventHub: Sendable {
       let watchers = state.watchers.values.flatMap { $0.values.map(\.watcher) }
       state.watchers = [:]
       state.watcherCount = 0
-      state.history = EventHistory(after: index)
+      state.history.restart(after: index)
       return watchers
     }
     for watcher in lost { watcher.end() }
@@ -178,7 +183,7 @@ extension EventHub.State {
       history.append(event)
     } else {
       // Clients that ask for this index are sent to the store, which reports that it is compacted.
-      history = EventHistory(after: event.event.index)
+      history.restart(after: event.event.index)
     }
     if event.event.action == .expire { expirationCount += 1 }
     let node = event.event.node.path

@@ -11,7 +11,7 @@ final class KeysWatcher: Sendable {
 
   /// A slow client's watch is ended when this many events, or this many bytes, are queued.
   private static let waitingMax = 100
-  private static let waitingBytesMax = MemoryBudget.process.scaled(32 << 20)
+  private let waitingBytesMax: Int
 
   private struct State {
     var waiting: [[UInt8]] = []
@@ -22,7 +22,14 @@ final class KeysWatcher: Sendable {
 
   private let state = Mutex(State())
 
-  init(path: NodePath, isRecursive: Bool, streams: Bool, permit: WatchPermit? = nil) {
+  init(
+    path: NodePath,
+    isRecursive: Bool,
+    streams: Bool,
+    permit: WatchPermit? = nil,
+    memory: MemoryPlan = .unlimited
+  ) {
+    waitingBytesMax = memory.v2WatcherBytesMax
     self.permit = permit
     self.path = path
     self.isRecursive = isRecursive
@@ -73,7 +80,7 @@ final class KeysWatcher: Sendable {
       }
       state.isEnded =
         !streams || state.waiting.count >= Self.waitingMax
-        || state.waitingBytes >= Self.waitingBytesMax
+        || state.waitingBytes >= waitingBytesMax
       return (reader, !state.isEnded)
     }
     reader?.resume(returning: event)

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletProto
 import MartletRPC
 import MartletRPCServer
@@ -14,7 +15,8 @@ extension EventHub {
       path: request.path,
       isRecursive: request.isRecursive,
       streams: request.streams,
-      permit: permit
+      permit: permit,
+      memory: calls.host.memory
     )
     let registration = WatcherRegistration(watcher, in: self)
     var next = first
@@ -43,7 +45,10 @@ extension EventHub {
       // The progress response arrives after all existing events.
       call.post(Etcdserverpb.WatchRequest(requestUnion: .progressRequest(.init())))
       var responses = call.responses.makeAsyncIterator()
-      var assembler = RevisionAssembler(calls.layout)
+      var assembler = RevisionAssembler(
+        calls.layout,
+        bytesMax: calls.host.memory.v2RevisionBytesMax
+      )
       reading: while let response = try await responses.next(isolation: nil) {
         isCompacted = response.compactRevision > 0
         if response.canceled { break }

@@ -1,4 +1,3 @@
-import MartletBase
 import Synchronization
 
 /// Limits how many long reads run at once in a process with a memory limit. Thread-safe.
@@ -11,16 +10,18 @@ final class ReadQueue: Sendable {
     var waiting: ArraySlice<CheckedContinuation<Void, Never>> = []
   }
 
-  /// One for each 64 MiB, because a read holds several copies of a value.
-  private static let runningMax = max(2, (MemoryBudget.process.limitBytes ?? .max) / (64 << 20))
-
+  private let runningMax: Int
   private let state = Mutex(State())
+
+  init(runningMax: Int) {
+    self.runningMax = runningMax
+  }
 
   /// Waits for the caller's turn, which it must end with `leave`.
   func enter() async {
     await withCheckedContinuation { (reader: CheckedContinuation<Void, Never>) in
       let mayRun = state.withLock { state in
-        guard state.running < Self.runningMax else {
+        guard state.running < runningMax else {
           state.waiting.append(reader)
           return false
         }

@@ -25,7 +25,6 @@ struct RevisionAssembler {
     var abridged: Set<PathPrefix> = []
   }
 
-  static let defaultBytesMax: Int = max(MemoryBudget.process.scaled(8 << 20), 2 << 20)
   /// The memory of a change in addition to its keys and values.
   private static let changeBytes: Int = 256
 
@@ -33,7 +32,7 @@ struct RevisionAssembler {
   private let bytesMax: Int
   private var draft: Draft?
 
-  init(_ layout: KeyLayout, bytesMax: Int = Self.defaultBytesMax) {
+  init(_ layout: KeyLayout, bytesMax: Int) {
     self.layout = layout
     self.bytesMax = bytesMax
   }

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletProto
 import MartletRPC
 
@@ -7,17 +8,22 @@ final class StoreCalls: Sendable {
   /// How many operations a transaction may have.
   let operationsMax: Int
   let host: any V2Host
-  let lists = ListBudget()
-  let fileReads = ReadQueue()
-  let listReads = ReadQueue()
-  let historyReads = ReadQueue()
-  let parentWrites = ReadQueue()
+  let lists: ListBudget
+  let fileReads: ReadQueue
+  let listReads: ReadQueue
+  let historyReads: ReadQueue
+  let parentWrites: ReadQueue
   let expirations = ExpirationSchedule()
   /// Calls the member's services as root: what the user may do was looked at before.
   let client: RPCClient
 
   init(host: any V2Host, _ client: RPCClient, layout: KeyLayout, operationsMax: Int) {
     self.host = host
+    lists = ListBudget(bytesMax: host.memory.v2ListingBytesMax)
+    fileReads = ReadQueue(runningMax: host.memory.v2ReadCountMax)
+    listReads = ReadQueue(runningMax: host.memory.v2ReadCountMax)
+    historyReads = ReadQueue(runningMax: host.memory.v2ReadCountMax)
+    parentWrites = ReadQueue(runningMax: host.memory.v2ReadCountMax)
     self.client = client
     self.layout = layout
     self.operationsMax = operationsMax

@@ -1,3 +1,4 @@
+package import MartletBase
 package import MartletProto
 
 /// The member state that the v2 API reads directly, without an RPC. May be used from any thread.
@@ -28,6 +29,7 @@ package protocol V2Host: Sendable {
 
   /// Suspends until this member has applied all acknowledged writes. Returns false when it cannot confirm that.
   func waitUntilUpToDate() async -> Bool
+  var memory: MemoryPlan { get }
   /// The memory that the process can still allocate; `Int.max` if that is unknown.
   var freeMemoryBytes: Int { get }
   var leaseCount: Int { get }

@@ -17,6 +17,8 @@ package final class MemoryStorage: RevisionStorage {
   /// Changes what a commit writes, and returns the error that it throws after that; nil for none.
   package typealias Tamper = @Sendable (inout RevisionBatch) -> StorageError?
 
+  package var memory: MemoryPlan { .unlimited }
+
   /// Opens the store at a path of the disk, or creates it. With `coldOneIn`, that share of the records is never in the page cache.
   /// With `intactIndexEntries`, it has a stored index, which is damaged after that many entries, or at a damaged record.
   package init(

@@ -29,6 +29,7 @@ struct DirectorySurvey {
   private(set) var failure: (any Error)?
   private let stamp: [String]
   private let compressesStore: Bool
+  private let memory: MemoryPlan
 
   enum Depth { case stateFiles, metadata, records }
 
@@ -41,6 +42,7 @@ struct DirectorySurvey {
     self.directory = directory
     stamp = Self.stamp(of: directory)
     compressesStore = configuration.source.compressesStore
+    memory = configuration.source.memory
     do { try directory.checkIsUnused() } catch { user = error }
     do {
       let takeOver = EtcdTakeOver(configuration)
@@ -136,7 +138,7 @@ struct DirectorySurvey {
   ) throws {
     func read(_ file: String, isVerified: Bool) throws -> DataFacts.Store? {
       if try LMDBStorage.isBlank(file) { return nil }
-      if let old = try OldStore(at: file, dataKey: key) {
+      if let old = try OldStore(at: file, dataKey: key, memory: memory) {
         if isVerified { try old.verify() }
         conversion = ConversionFacts(of: directory, with: old, compresses: compressesStore)
         return try DataFacts.Store { try old.metadata($0) }

@@ -11,7 +11,11 @@ extension MemberStart {
       compresses: configuration.source.compressesStore,
       key: try directory.readDataKey(with: configuration.keyring)
     )
-    var conversion = try DirectoryConversion(directory, encoding)
+    var conversion = try DirectoryConversion(
+      directory,
+      encoding,
+      memory: configuration.source.memory
+    )
     guard let version = conversion.oldStoreVersion else { return try conversion.run { _, _, _ in } }
     let message: Logger.Message = "converting the store to the current format"
     let path: String = directory.databaseFile

@@ -52,6 +52,7 @@ extension EtcdTakeOver {
     )
     leaseSecondsMin = source.leaseSecondsMin
     passwordCost = source.bcryptCost
+    memory = source.memory
     keyring = configuration.keyring
     if source.forceNewCluster {
       newClusterPeerURLs = configuration.advertisePeerURLs.map(\.description)

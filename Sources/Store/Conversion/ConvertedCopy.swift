@@ -18,7 +18,7 @@ struct ConvertedCopy {
   private var written = ContentHash()
 
   /// The size of a transaction, and the distance between two reports.
-  private static let stepBytes: Int = MemoryBudget.process.scaled(8 << 20)
+  private var stepBytes: Int { original.memory.conversionStepBytes }
 
   init(of original: OldStore, in folder: String, _ encoding: StoreEncoding) {
     self.original = original
@@ -31,7 +31,7 @@ struct ConvertedCopy {
   /// The copy is durable when this returns.
   mutating func write(_ progress: ConversionProgress) throws {
     try Files.createDirectories(folder)
-    var options = LMDBStorage.Options()
+    var options = LMDBStorage.Options(memory: original.memory)
     options.encoding = encoding
     options.syncsCommits = false
     options.cacheBytes = 0
@@ -57,7 +57,7 @@ struct ConvertedCopy {
     try original.forEachMetadata { name, value in
       hash.add(name, value)
       batch.append((name, [UInt8](value)))
-      guard hash.plainBytes - committedBytes >= Self.stepBytes else { return }
+      guard hash.plainBytes - committedBytes >= stepBytes else { return }
       try copy.commit(RevisionBatch(metadata: exchange(&batch, with: [])))
       committedBytes = hash.plainBytes
     }
@@ -78,7 +78,7 @@ struct ConvertedCopy {
     try original.forEachChange { revision, value in
       hash.add(revision, value)
       storage.append(revision, tombstone: value.tombstone, bytes: value.bytes)
-      guard storage.activeBytes >= Self.stepBytes else { return }
+      guard storage.activeBytes >= stepBytes else { return }
       try flush()
       try didWrite(hash.plainBytes)
     }
@@ -102,7 +102,7 @@ struct ConvertedCopy {
       var cancellation: (any Error)?
       try copy.scanAll { revision, isTombstone, bytes in
         found.add(revision, RevisionValue(bytes: bytes, tombstone: isTombstone))
-        guard found.plainBytes - reportedBytes >= Self.stepBytes else { return true }
+        guard found.plainBytes - reportedBytes >= stepBytes else { return true }
         reportedBytes = found.plainBytes
         do { try progress("comparing", min(reportedBytes, total), total) } catch {
           cancellation = error

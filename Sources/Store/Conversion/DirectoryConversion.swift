@@ -1,4 +1,5 @@
 import Glibc
+package import MartletBase
 import MartletFiles
 package import MartletMemberFiles
 package import MartletStorage
@@ -13,8 +14,12 @@ package struct DirectoryConversion {
   static let folderName: String = "conversion"
 
   /// Looks at the directory, and changes nothing. `encoding` has the data key. Throws `StorageError` for a damaged store or a wrong key.
-  package init(_ directory: DataDirectory, _ encoding: StoreEncoding) throws {
-    let store = try OldStore(at: directory.databaseFile, dataKey: encoding.key)
+  package init(
+    _ directory: DataDirectory,
+    _ encoding: StoreEncoding,
+    memory: MemoryPlan = MemoryPlan(.read())
+  ) throws {
+    let store = try OldStore(at: directory.databaseFile, dataKey: encoding.key, memory: memory)
     self.directory = directory
     facts = ConversionFacts(of: directory, with: store, compresses: encoding.compresses)
     copy = store.map { ConvertedCopy(of: $0, in: directory.conversionFolder, encoding) }

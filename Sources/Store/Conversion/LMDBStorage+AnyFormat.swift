@@ -17,7 +17,8 @@ extension LMDBStorage {
     scratchIn parent: String? = nil,
     _ progress: ConversionProgress
   ) throws -> LMDBStorage {
-    guard let original = try OldStore(at: path, dataKey: key) else {
+    var options = Options()
+    guard let original = try OldStore(at: path, dataKey: key, memory: options.memory) else {
       return try inspecting(path, key: key, isVerified: isVerified)
     }
     let folder: String =
@@ -37,7 +38,6 @@ extension LMDBStorage {
       shortage.setting = "TMPDIR"
       throw shortage
     }
-    var options = Options()
     options.isReadOnly = true
     options.encoding.key = key
     return try LMDBStorage(path: copy.path, options: options)

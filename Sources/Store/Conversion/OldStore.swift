@@ -8,6 +8,7 @@ package import MartletStorage
 package final class OldStore {
   package let version: Int
   package var path: String { file.path }
+  let memory: MemoryPlan
   private let file: RawFile
   /// Nil in format 1, whose records are stored as they are.
   private let opener: RecordOpener?
@@ -20,11 +21,13 @@ package final class OldStore {
   private static let metadataPrefix = UInt8(ascii: "m")
 
   /// Nil unless the file has an old format. If its format cannot be read, the usual opening reports the reason.
-  package init?(at path: String, dataKey: SecretKey?) throws {
-    guard let file = try? RawFile(path: path), let version = try? file.formatVersion(),
+  package init?(at path: String, dataKey: SecretKey?, memory: MemoryPlan) throws {
+    guard let file = try? RawFile(path: path, memory: memory),
+      let version = try? file.formatVersion(),
       version < LMDBStorage.formatVersion
     else { return nil }
     self.file = file
+    self.memory = memory
     self.version = version
     opener = version == 1 ? nil : try file.makeOpener(dataKey: dataKey)
     try readNamedKeys()

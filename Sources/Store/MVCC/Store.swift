@@ -27,7 +27,7 @@ package final class Store: @unchecked Sendable {
   let lock = ReadWriteLock()
   let pins = PinTable()
   /// Tests replace it before the first read.
-  package var gatherBudget = GatherBudget()
+  package var gatherBudget: GatherBudget
   package let rangeCompactions = RangeCompactions()
 
   /// The newest revision. Written by the apply thread under the lock.
@@ -39,7 +39,7 @@ package final class Store: @unchecked Sendable {
   /// Where the flush worker is with a compaction. Used by the flush thread only.
   var compaction = CompactionProgress()
   /// Tests and the simulator lower them before the first compaction.
-  package var compactionLimits = CompactionLimits()
+  package var compactionLimits: CompactionLimits
 
   // Apply thread.
   let applyReader: StoreReader
@@ -53,7 +53,7 @@ package final class Store: @unchecked Sendable {
   package internal(set) var stateHash: UInt32
   /// Whether the current batch records its events.
   var recordsEvents = false
-  var events = EventWriter()
+  var events: EventWriter
   /// The revision after which `events` begins.
   var eventsAfter: Int64 = 0
   /// Whether watchers have yet to learn that events up to `eventsAfter` were not noted.
@@ -96,6 +96,9 @@ package final class Store: @unchecked Sendable {
       if let content { content } else { try StoreContent(reading: storage.base, leases: leases) }
     self.storage = storage
     self.leases = leases
+    gatherBudget = GatherBudget(bytesMax: storage.memory.gatheredRangeBytesMax)
+    compactionLimits = CompactionLimits(memory: storage.memory)
+    events = EventWriter(bytesMax: storage.memory.batchEventBytesMax)
     statistics = StoreStatistics(of: storage.base)
     index = restored.index
     space = restored.space

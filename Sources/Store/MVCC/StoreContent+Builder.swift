@@ -24,7 +24,7 @@ extension StoreContent {
     /// A store that fits into one batch needs none. Nil if no thread can be created.
     private lazy var worker: Worker? = try? Worker()
     /// A larger batch is inserted faster. Two are in memory at a time.
-    package var batchBytesMax = min(192 << 20, (MemoryBudget.process.limitBytes ?? .max) / 64)
+    package var batchBytesMax: Int
 
     /// `storage` has the metadata of the state to which the revisions belong, and `leases` knows its
     /// leases. Throws `StorageError`, `.corrupt` included.
@@ -33,6 +33,7 @@ extension StoreContent {
       leases: (any LeaseTable)?
     ) throws(StorageError) {
       self.leases = leases
+      batchBytesMax = storage.memory.indexBatchBytesMax
       let storedRanges = try storage.metadata(RangeCompaction.metadataKey) ?? []
       guard let ranges = RangeCompaction.decoded(storedRanges) else {
         throw .corrupt(path: "", reason: "the record of range compactions cannot be decoded")

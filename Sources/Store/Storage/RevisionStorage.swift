@@ -34,6 +34,9 @@ package protocol RevisionStorage: AnyObject, Sendable {
   /// The first damage that any read, commit or scrub has found.
   var damage: DamageLatch { get }
 
+  /// Sizes the buffers of this storage, and of the store above it.
+  var memory: MemoryPlan { get }
+
   /// Makes a reader, which one thread at a time may use.
   func makeReader() -> any RevisionReader
 

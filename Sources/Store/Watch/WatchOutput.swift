@@ -50,9 +50,9 @@ package struct WatchLimits: Sendable {
   /// The number of watches of all streams together.
   package var watchesMax = 5_000_000
   /// The memory of all watches, including their keys, in bytes.
-  package var watchBytesMax = MemoryBudget.process.scaled(1 << 30)
+  package var watchBytesMax: Int
   /// The same together with `WatchHub.otherWatchBytes`.
-  package var sharedWatchBytesMax: Int = .max
+  package var sharedWatchBytesMax: Int
   /// Events of several revisions are combined in one response up to this size, in bytes. Those of one
   /// revision are never divided between responses, unless the watch asked for fragments.
   package var responseBytes = 256 << 10
@@ -63,16 +63,21 @@ package struct WatchLimits: Sendable {
   /// longer.
   package var fragmentBytesMax = 1_572_864
   /// From which size on a revision is read and sent in pieces.
-  package var revision = RevisionLimits()
+  package var revision: RevisionLimits
   /// The size in bytes of such a piece, unless it is a fragment.
   package var pieceBytes: Int = 256 << 10
   /// The bytes of responses without events that may wait for the end of a large revision, besides those of one creation and one
   /// cancellation for each watch of the stream.
   package var deferredBytesMax: Int = 256 << 10
   /// The size in bytes of the recent blocks that are kept for watches that are slightly behind.
-  package var recentBytesMax = MemoryBudget.process.scaled(8 << 20)
+  package var recentBytesMax: Int
 
-  package init() {}
+  package init(memory: MemoryPlan = .unlimited) {
+    watchBytesMax = memory.loopWatchBytesMax
+    sharedWatchBytesMax = memory.watchBytesMax
+    revision = RevisionLimits(memory: memory)
+    recentBytesMax = memory.recentEventBytesMax
+  }
 }
 
 /// A hub's counters, for metrics.

@@ -220,7 +220,7 @@ struct MachineTests {
   }
 
   @Test func aBatchExceedsTheBacklogByAtMostTheSmallestMemtable() throws {
-    let share = ReplicaConfiguration.memtableBytesMin
+    let share = MemoryPlan.memtableBytesMin
     let member = try DirectMember {
       $0.memtableBytesMax = share
       $0.storageBacklogBytesMax = share

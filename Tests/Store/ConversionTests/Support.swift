@@ -86,7 +86,7 @@ final class Released {
 
   /// The content of the store, whichever format it has.
   func content() throws -> Content {
-    try OldStore(at: file, dataKey: key).map(Content.init(of:))
+    try OldStore(at: file, dataKey: key, memory: .unlimited).map(Content.init(of:))
       ?? Content(of: LMDBStorage.inspecting(file, key: key))
   }
 

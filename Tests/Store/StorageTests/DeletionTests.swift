@@ -208,7 +208,8 @@ struct DeletionTests {
         shares,
         bytesInUse: 900,
         bytesOccupied: occupied,
-        quotaBytes: quota
+        quotaBytes: quota,
+        memory: .unlimited
       ).map(\.main)
     }
     #expect(packed(occupied: 1200) == [4] && packed(occupied: 1201) == [2, 4])

@@ -28,7 +28,7 @@ import Testing
   }
 
   @Test func theHeapIsTrimmedOnceAfterALargeBacklog() {
-    var policy = HeapTrimPolicy()
+    var policy = HeapTrimPolicy(memory: .unlimited)
     let megabytes = [(8, 0), (30, 30), (30, 0), (8, 100), (100, 30), (30, 2), (2, 0), (8, 0)]
     let trims = megabytes.map { policy.noteFlush(bytes: $0.0 << 20, remainingBytes: $0.1 << 20) }
     #expect(trims == [false, false, false, false, false, true, false, false])

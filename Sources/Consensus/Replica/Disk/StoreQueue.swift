@@ -35,7 +35,7 @@ package struct StoreQueue {
   /// How many keys one step of a compaction looks at.
   package var compactionStepKeys = 1000
   /// See `FlushJob.commitPiece`.
-  package var pieceBytesMax: Int = FlushJob.pieceBytesMax
+  package var pieceBytesMax: Int
 
   private let store: Store
   private let storage: any RevisionStorage
@@ -79,6 +79,7 @@ package struct StoreQueue {
   ) {
     self.store = store
     self.storage = storage
+    pieceBytesMax = storage.memory.flushPieceBytesMax
     self.quotaBytes = quotaBytes
     self.reservedBytes = reservedBytes
   }

@@ -38,7 +38,7 @@ package final class SnapshotBuilder {
   }
 
   /// Records are written once so many bytes have been gathered.
-  private static let batchBytesMax: Int = FlushJob.pieceBytesMax
+  private var batchBytesMax: Int { storage.memory.flushPieceBytesMax }
   /// Less than at a start, where larger batches save time: here the member's own key index is in memory too.
   private static let indexBatchBytesMax: Int = 16 << 20
 
@@ -70,14 +70,14 @@ package final class SnapshotBuilder {
         guard head == nil else { throw Failure.disordered }
         metadata.append((key, [UInt8](value)))
         metadataBytes += key.utf8.count + value.count
-        if metadataBytes >= Self.batchBytesMax { try writeMetadata() }
+        if metadataBytes >= batchBytesMax { try writeMetadata() }
       case .revision(let revision, let value, let frame):
         let content: StoreContent.Builder = try readHead().content
         try content.add(revision, isTombstone: value.tombstone, value.bytes)
         if content.hasIndex { checkMemory(for: content, after: value) }
         storage.append(revision, tombstone: value.tombstone, bytes: value.bytes)
         if let frame { compressed.append(frame, of: revision) }
-        if storage.activeBytes >= Self.batchBytesMax { try writeRevisions() }
+        if storage.activeBytes >= batchBytesMax { try writeRevisions() }
       }
     }
   }

@@ -1,3 +1,4 @@
+package import MartletBase
 package import MartletMVCC
 
 /// The memory that a member's keys, their history and its leases take, and the decision whether they may grow.

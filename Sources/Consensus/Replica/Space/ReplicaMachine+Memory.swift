@@ -14,7 +14,7 @@ extension ReplicaMachine {
     guard !isCurrent || space.memory.awaitsRemoval else { return }
     space.updated = (applied.index, tickCount)
     space.store = store.account
-    guard let allowance = configuration.dataMemory else { return }
+    guard let allowance = space.allowance ?? configuration.dataMemory else { return }
     var seen = MemoryAccount.Observation(space.store)
     let leaseBytes: (used: Int, reserved: Int) = leases.memory
     seen.leaseBytesUsed = leaseBytes.used
@@ -65,6 +65,12 @@ extension ReplicaMachine {
     return least
   }
 
+  /// Replaces `ReplicaConfiguration.dataMemory` after the member's limit has changed.
+  package func noteOwnMemory(_ allowance: MemoryAllowance?) {
+    space.allowance = allowance
+    space.updated = nil
+  }
+
   /// Replaces the last known memory of the other members, including learners and read replicas.
   package func notePeerMemory(_ peers: [MemberID: MemoryAllowance]) {
     space.peers = peers
@@ -83,6 +89,10 @@ extension ReplicaCall where Response == Bool {
 }
 
 extension ReplicaCall where Response == Void {
+  package static func noteOwnMemory(_ allowance: MemoryAllowance?) -> Self {
+    Self { $0.noteOwnMemory(allowance) }
+  }
+
   package static func notePeerMemory(_ peers: [MemberID: MemoryAllowance]) -> Self {
     Self { $0.notePeerMemory(peers) }
   }
@@ -91,6 +101,8 @@ extension ReplicaCall where Response == Void {
 /// The replica's state for the decisions about space and memory.
 struct SpaceState {
   var store = StoreAccount()
+  /// Nil while the member has the limit of its start.
+  var allowance: MemoryAllowance?
   var memory = MemoryAccount()
   /// The memory that the leases leave for the key index; nil if there is no limit.
   var indexBytesMax: Int?

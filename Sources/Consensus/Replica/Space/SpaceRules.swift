@@ -1,3 +1,4 @@
+import MartletBase
 import MartletMVCC
 
 /// A member's quota and automatic compaction, which follow from its flags and the cluster's settings.
@@ -31,7 +32,7 @@ package struct SpaceRules: Equatable, Sendable {
     let memtable = configuration.memtableBytesMax
     let backlog = configuration.storageBacklogBytesMax
     guard let quotaBytes else { return (memtable, backlog) }
-    let share: Int = max(quotaBytes / Self.memtablesPerQuota, ReplicaConfiguration.memtableBytesMin)
+    let share: Int = max(quotaBytes / Self.memtablesPerQuota, MemoryPlan.memtableBytesMin)
     return (min(memtable, share), min(backlog, share * Self.memtablesInBacklog))
   }
 }

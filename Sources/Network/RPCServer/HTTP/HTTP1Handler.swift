@@ -314,7 +314,8 @@ final class HTTP1Handler: ChannelDuplexHandler, DrainableConnection {
 
   private func sink(_ head: HTTP1Head, _ context: ChannelHandlerContext) -> HTTP1Sink {
     let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-    return HTTP1Sink(channel: context.channel, head: head) { keepAlive in
+    let bufferBytes: Int = configuration.httpPieceBytes
+    return HTTP1Sink(channel: context.channel, head: head, bufferBytes: bufferBytes) { keepAlive in
       let (handler, context) = bound.value
       handler.finished(context, keepAlive)
     } onTunnel: { tunnel in

@@ -5,15 +5,16 @@ import NIOCore
 struct HTTP1Sink: HTTPSink {
   let channel: any Channel
   let head: HTTP1Head
+  /// See `RPCServerConfiguration.httpPieceBytes`.
+  let bufferBytes: Int
   /// Called on the event loop when the response has been sent. The argument says whether the
   /// connection may be kept.
   let onFinish: @Sendable (Bool) -> Void
   /// Called on the event loop to switch the connection to another protocol.
   let onTunnel: @Sendable (HTTPTunnel) throws -> Void
 
-  /// A long chunk is copied in pieces, because many responses may share its bytes. Buffers grow in powers of two, and
-  /// need room for the chunk's framing.
-  private static let pieceBytes = MemoryBudget.process.scaled(256 << 10) - 16
+  /// Buffers grow in powers of two, and need room for the chunk's framing.
+  private var pieceBytes: Int { bufferBytes - 16 }
 
   /// Whether a body of unknown length is sent in chunks. HTTP/1.0 has none: the body ends with the
   /// connection.
@@ -35,8 +36,8 @@ struct HTTP1Sink: HTTPSink {
   func write(_ bytes: [UInt8]) async throws {
     try Task.checkCancellation()
     guard !bytes.isEmpty, head.method != "HEAD" else { return }
-    for start in stride(from: 0, to: bytes.count, by: Self.pieceBytes) {
-      let piece = bytes[start...].prefix(Self.pieceBytes)
+    for start in stride(from: 0, to: bytes.count, by: pieceBytes) {
+      let piece = bytes[start...].prefix(pieceBytes)
       var buffer = ByteBufferAllocator().buffer(capacity: piece.count + 16)
       if isChunked, start == 0 { buffer.writeString("\(String(bytes.count, radix: 16))\r\n") }
       buffer.writeBytes(piece)

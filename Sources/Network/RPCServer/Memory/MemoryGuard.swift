@@ -1,3 +1,4 @@
+package import MartletBase
 import NIOCore
 import Synchronization
 
@@ -6,9 +7,10 @@ import Synchronization
 /// The limits of single streams and connections leave their sum open. Each event loop therefore measures the process's memory
 /// after some traffic, and closes connections as `MemoryPolicy` says.
 package final class MemoryGuard: Sendable {
-  let policy: MemoryPolicy
   /// The connections whose sockets take no more output.
   let stalledCount = Atomic<Int>(0)
+  private let currentPolicy: @Sendable () -> MemoryPolicy
+  private let socketBytes: Int
   private let anonymousBytes: @Sendable () -> Int
   private let release: @Sendable () -> Void
   private let nextRelease = Mutex(NIODeadline.uptimeNanoseconds(0))
@@ -17,20 +19,24 @@ package final class MemoryGuard: Sendable {
   /// The pause after `release`, as a multiple of its duration.
   private static let pauseFactor = 2
 
-  /// `usedBytes` measures the anonymous memory, and `release` returns the allocator's free memory to the system.
+  /// `policy` is for the present limit. `usedBytes` measures the anonymous memory, and `release` returns the allocator's free memory to the system.
   package init(
-    _ policy: MemoryPolicy,
+    memory: MemoryPlan,
+    policy: @escaping @Sendable () -> MemoryPolicy,
     usedBytes: @escaping @Sendable () -> Int,
     release: @escaping @Sendable () -> Void
   ) {
-    self.policy = policy
+    currentPolicy = policy
+    socketBytes = memory.socketUnsentBytesMax
     anonymousBytes = usedBytes
     self.release = release
   }
 
+  var policy: MemoryPolicy { currentPolicy() }
+
   /// Includes the buffers of full sockets, which a cgroup counts too.
   func usedBytes() -> Int {
-    anonymousBytes() + stalledCount.load(ordering: .relaxed) * RPCServer.unsentBytesMax
+    anonymousBytes() + stalledCount.load(ordering: .relaxed) * socketBytes
   }
 
   func observeShortage(_ observer: @escaping @Sendable () -> Void) {

@@ -60,9 +60,6 @@ package final class RPCServer: Sendable {
     }
   }
 
-  /// The most unsent bytes in a socket's buffer. The rest of a large answer stays in the process, so that
-  /// small answers can still be sent before it. A cgroup's limit includes these buffers.
-  static let unsentBytesMax = max(MemoryBudget.process.scaled(256 << 10), 16 << 10)
   private static let unsentBytesOption = NIOBSDSocket.Option(rawValue: TCP_NOTSENT_LOWAT)
 
   /// Binds a socket and accepts connections on it; port 0 lets the system choose. `setup` runs for each new
@@ -103,7 +100,7 @@ package final class RPCServer: Sendable {
       listener =
         try await bootstrap
         .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-        .childChannelOption(.tcpOption(Self.unsentBytesOption), value: Self.unsentBytesMax)
+        .childChannelOption(.tcpOption(Self.unsentBytesOption), value: configuration.unsentBytesMax)
         .probingIdleConnections()
         .listen(host: host, port: port, leavesIPv6: options.leavesIPv6)
     case .unix(let path):

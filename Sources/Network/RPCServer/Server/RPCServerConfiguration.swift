@@ -1,4 +1,4 @@
-import MartletBase
+package import MartletBase
 import MartletHTTP2
 import MartletRPC
 import MartletSockets
@@ -17,15 +17,19 @@ package struct RPCServerConfiguration: Sendable {
   /// connections that hold more than `partialBytesPerConnectionMax`. (A client that sends many
   /// large messages at once sends a little of each in turn, so all of them are unfinished for
   /// long.)
-  package var partialBytesMax = MemoryBudget.process.scaled(512 << 20)
-  package var partialBytesPerConnectionMax = MemoryBudget.process.scaled(64 << 20)
+  package var partialBytesMax: Int
+  package var partialBytesPerConnectionMax: Int
   /// The most bytes of messages that are kept, on an event loop, for calls whose admission is
   /// pending; further calls are rejected.
-  package var undecidedBytesMax = MemoryBudget.process.scaled(64 << 20)
+  package var undecidedBytesMax: Int
   /// The most bytes of responses that one connection may leave unread: its further calls, except
   /// those with a request stream, wait until the client has read some. As many bytes of their
   /// requests are kept meanwhile; further calls are rejected.
-  package var bufferedBytesPerConnectionMax = MemoryBudget.process.scaled(64 << 20)
+  package var bufferedBytesPerConnectionMax: Int
+  /// The most unsent bytes in a socket's buffer.
+  let unsentBytesMax: Int
+  /// A long chunk of an HTTP/1 body is copied in pieces of this size, because many responses may share its bytes.
+  let httpPieceBytes: Int
   /// Bounds the memory of all connections together. It serves only one server.
   package var memoryGuard: MemoryGuard?
   /// The most calls that one connection may have open at a time.
@@ -61,7 +65,14 @@ package struct RPCServerConfiguration: Sendable {
   /// File descriptors that connections must leave for the log, the store and the peers; as many as in etcd.
   private static let ownFiles = 150
 
-  package init() {}
+  package init(memory: MemoryPlan = .unlimited) {
+    partialBytesMax = memory.partialMessageBytesMax
+    partialBytesPerConnectionMax = memory.connectionBytesMax
+    undecidedBytesMax = memory.undecidedCallBytesMax
+    bufferedBytesPerConnectionMax = memory.connectionBytesMax
+    unsentBytesMax = memory.socketUnsentBytesMax
+    httpPieceBytes = memory.httpPieceBytes
+  }
 
   /// The settings of each HTTP/2 connection.
   var http2: HTTP2Configuration {

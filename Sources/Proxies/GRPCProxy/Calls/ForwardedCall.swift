@@ -38,7 +38,9 @@ final class ForwardedCall: UpstreamSink {
   }
 
   func upstreamReceived(_ message: UnsafeRawBufferPointer) {
-    if failure == nil, proxy.decodesResponses { failure = ProxyMemory.refusal(toDecode: message) }
+    if failure == nil, proxy.decodesResponses {
+      failure = proxy.upstream.memory.refusal(toDecode: message)
+    }
     guard failure == nil else { return }
     do throws(DecodeError) {
       let message = try proxy.namespace.removePrefix(message, of: method.kind)

@@ -27,12 +27,18 @@ final class ProxyLoop: @unchecked Sendable {
     namespace = ProxyNamespace(configuration.namespace)
     cache = ResponseCache(
       entriesMax: configuration.cacheEntriesMax,
-      bytesMax: configuration.cacheBytesMax
+      bytesMax: upstream.memory.plan.proxyCacheBytesMax
     )
     watches = ProxyWatchHub(upstream: upstream, namespace: namespace)
     renewals = RenewalHub(upstream: upstream)
     cacheGuard = CacheGuard(upstream)
     cacheGuard.invalidate = { [weak self] in self?.cache.removeAll() }
+  }
+
+  /// Gives the cache its share of a new memory limit.
+  func follow(_ plan: MemoryPlan) {
+    upstream.eventLoop.assertInEventLoop()
+    cache.resize(bytesMax: plan.proxyCacheBytesMax)
   }
 
   /// Otherwise the responses of forwarded calls are only copied.

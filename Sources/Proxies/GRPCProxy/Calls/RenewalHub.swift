@@ -108,7 +108,7 @@ private final class RenewalGroup: UpstreamSink {
   func renew(_ lease: Int64, for call: ServerCall) {
     guard var member = members[call.id] else { return }
     guard member.pending < Self.pendingMax,
-      member.pending < Self.uncheckedPendingMax || ProxyMemory.hasRoom(for: 0)
+      member.pending < Self.uncheckedPendingMax || upstream.memory.hasRoom(for: 0)
     else {
       finish(call, RPCStatus(.resourceExhausted, "etcdserver: too many requests"))
       return

@@ -26,7 +26,7 @@ struct ResponseCache {
   }
 
   private let entriesMax: Int
-  private let bytesMax: Int
+  private var bytesMax: Int
   private var entries: [Key: Entry] = [:]
   /// The keys of the entries for single keys, by the key that they read, and those of the entries for
   /// ranges.
@@ -46,6 +46,11 @@ struct ResponseCache {
   }
 
   var count: Int { entries.count }
+
+  mutating func resize(bytesMax: Int) {
+    self.bytesMax = bytesMax
+    while bytes > bytesMax { evict() }
+  }
 
   mutating func answer(to key: Key) -> SharedBytes? {
     guard let answer = entries[key]?.answer else {

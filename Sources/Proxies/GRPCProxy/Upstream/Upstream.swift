@@ -34,6 +34,7 @@ final class Upstream: @unchecked Sendable {
   static let streamBackoff = Backoff(min: .milliseconds(100), max: .seconds(1))
 
   let eventLoop: any EventLoop
+  let memory: ProxyMemory
   private(set) var endpoints: [UpstreamEndpoint]
   private var configuration: RPCClientConfiguration
   private let logger: Logger
@@ -51,6 +52,7 @@ final class Upstream: @unchecked Sendable {
   init(
     endpoints: [UpstreamEndpoint],
     configuration: RPCClientConfiguration,
+    memory: ProxyMemory = ProxyMemory(.unlimited),
     ownUser: CertificateUser? = nil,
     eventLoop: any EventLoop,
     logger: Logger
@@ -59,6 +61,7 @@ final class Upstream: @unchecked Sendable {
     self.endpoints = endpoints
     self.configuration = configuration
     self.eventLoop = eventLoop
+    self.memory = memory
     self.logger = logger
     self.ownUser = ownUser
   }

@@ -86,7 +86,7 @@ final class ClientWatchStream {
     guard request.watchID == 0 || watchers[request.watchID] == nil else {
       return reject("mvcc: duplicate watch ID provided on the WatchStream")
     }
-    guard group.counters.watchBytes < ProxyMemory.watchBytesMax else {
+    guard group.counters.watchBytes < group.upstream.memory.plan.proxyWatchBytesMax else {
       return reject(StatusKind.tooManyRequests.rawValue)
     }
     var id = request.watchID

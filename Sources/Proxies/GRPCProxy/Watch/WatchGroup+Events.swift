@@ -25,7 +25,8 @@ extension WatchGroup {
   private func gather(_ watch: UpstreamWatch, _ part: Etcdserverpb.WatchResponse, byteCount: Int) {
     watch.gathered.events += part.events
     watch.gathered.bytes += byteCount
-    guard ProxyMemory.canJoin(eventCount: watch.gathered.events.count, bytes: watch.gathered.bytes)
+    guard
+      upstream.memory.canJoin(eventCount: watch.gathered.events.count, bytes: watch.gathered.bytes)
     else {
       watch.gathered = ([], 0)
       drop(watch, tellsServer: true)

@@ -213,7 +213,7 @@ final class WatchGroup {
 
 extension WatchGroup: UpstreamSink {
   func upstreamReceived(_ message: UnsafeRawBufferPointer) {
-    if let refusal = ProxyMemory.refusal(toDecode: message) {
+    if let refusal = upstream.memory.refusal(toDecode: message) {
       stream.take()?.cancel()
       return endClients(refusal)
     }

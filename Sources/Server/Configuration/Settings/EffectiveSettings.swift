@@ -78,7 +78,7 @@ package struct EffectiveSettings: Sendable {
     _ own: ServerConfiguration
   ) {
     guard let flag = setting.flag else { return decideEncryption(text, own) }
-    var value = Value(text: Self.text(of: flag, in: own), source: .standard)
+    var value = Value(text: flag.text(in: own), source: .standard)
     if own.hasOwn(flag) { value.source = .flag }
     defer { values[setting] = value }
     guard let text else { return }
@@ -86,7 +86,7 @@ package struct EffectiveSettings: Sendable {
     do throws(ConfigurationError) {
       try setting.apply(try setting.checked(text), of: flag, to: &changed)
       guard value.source != .flag else {
-        let texts: [String] = [value.text, Self.text(of: flag, in: changed)]
+        let texts: [String] = [value.text, flag.text(in: changed)]
         value.overrides = Set(TextList.items(texts[0])) != Set(TextList.items(texts[1]))
         return
       }
@@ -118,14 +118,11 @@ package struct EffectiveSettings: Sendable {
     _ own: ServerConfiguration
   ) {
     guard self[setting].source == .setting, let flag = setting.flag else { return }
-    let text: String = Self.text(of: flag, in: own)
+    let text: String = flag.text(in: own)
     try? flag.apply(text, to: &configuration, allowsNanoseconds: false)
     values[setting] = Value(text: text, source: .standard, problem: problem)
   }
 
-  private static func text(of flag: ServerFlag, in configuration: ServerConfiguration) -> String {
-    flag.changedText(in: configuration) ?? flag.defaultText
-  }
 }
 
 extension ServerConfiguration {

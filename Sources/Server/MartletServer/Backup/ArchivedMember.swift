@@ -42,6 +42,7 @@ struct ArchivedMember: ArchiveHost {
       store: context.store,
       readers: context.readers,
       activities: context.base.activities,
+      memory: context.memory,
       parent: Files.parent(of: running.directory.databasePath)
     )
   }
@@ -87,6 +88,7 @@ struct ArchivedMember: ArchiveHost {
   }
 
   var logger: Logger { member.logger }
+  var memory: MemoryPlan { storage.memory }
   var clusterID: ClusterID { member.clusterID }
   var isStopping: Bool { member.isStopping }
 

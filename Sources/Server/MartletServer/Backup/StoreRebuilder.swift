@@ -25,14 +25,22 @@ final class StoreRebuilder: Sendable {
   private let store: Store
   private let readers: ReaderPool
   private let activities: Activities
+  private let memory: MemoryGauge
   /// The parent of the temporary directory.
   private let parent: String
   private let isStopped = Atomic<Bool>(false)
 
-  init(store: Store, readers: ReaderPool, activities: Activities, parent: String) {
+  init(
+    store: Store,
+    readers: ReaderPool,
+    activities: Activities,
+    memory: MemoryGauge,
+    parent: String
+  ) {
     self.store = store
     self.readers = readers
     self.activities = activities
+    self.memory = memory
     self.parent = parent
   }
 
@@ -56,7 +64,7 @@ final class StoreRebuilder: Sendable {
         Files.removeTree(directory)
         store.noteFreed(bytes: store.statistics.keys * Store.indexBytesPerKey)
       }
-      let file = try Self.makeFile(in: directory)
+      let file = try makeFile(in: directory)
       try check.rebuild(in: file, content: content) { _, _, _ in
         activity.update(done: file.bytesInUse, of: expectedBytes)
         if try pace() { try require(budget, hasBegun: true) }
@@ -85,18 +93,18 @@ final class StoreRebuilder: Sendable {
   private func require(_ budget: RebuildBudget, hasBegun: Bool) throws(Obstacle) {
     let obstacle = budget.obstacle(
       freeDiskBytes: DiskSpace.freeBytes(at: parent),
-      freeMemoryBytes: FreeMemory.bytes,
+      freeMemoryBytes: memory.freeBytes,
       hasBegun: hasBegun
     )
     if let obstacle { throw Obstacle(description: obstacle) }
   }
 
   /// The key exists only in memory, so a file that is left behind reveals nothing.
-  private static func makeFile(in directory: String) throws(StorageError) -> LMDBStorage {
-    var options = LMDBStorage.Options()
+  private func makeFile(in directory: String) throws(StorageError) -> LMDBStorage {
+    var options = LMDBStorage.Options(memory: memory.plan)
     options.encoding = StoreEncoding(key: .random())
     options.syncsCommits = false
-    options.cacheBytes = cacheBytes
+    options.cacheBytes = Self.cacheBytes
     return try LMDBStorage(path: "\(directory)/store.mdb", options: options)
   }
 

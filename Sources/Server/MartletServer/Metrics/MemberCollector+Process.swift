@@ -17,7 +17,9 @@ extension MemberCollector {
       .gauge("martlet_scheduling_delay_seconds", delaySeconds)
         .help("Mean lateness of a periodic timer within the last minute, in seconds."),
       .gauge("martlet_memory_limit_bytes", memory.limitBytes)
-        .help("Memory limit of the cgroup or the machine at the start, in bytes; 0 if unknown."),
+        .help(
+          "Memory limit of the cgroup, the machine or --memory-limit-bytes, in bytes; 0 if unknown."
+        ),
       .gauge("martlet_memory_anonymous_bytes", memory.anonymousBytes)
         .help("Resident memory that the kernel cannot reclaim, in bytes."),
       .gauge("martlet_memory_mapped_bytes", memory.mappedBytes)

@@ -65,7 +65,8 @@ struct V2MemberHost: V2Host {
     return await member.local.waitUntilUpToDate()
   }
 
-  var freeMemoryBytes: Int { FreeMemory.bytes ?? .max }
+  var memory: MemoryPlan { member.settings.memory }
+  var freeMemoryBytes: Int { member.memory.freeBytes ?? .max }
   var leaseCount: Int { member.leases.count }
   func hasLease(_ id: Int64) -> Bool { member.leases.stored(LeaseID(id)) != nil }
 

@@ -21,6 +21,7 @@ package struct OpenedMember {
   package let storage: TieredStorage
   /// The database below `storage`.
   package let base: LMDBStorage
+  package let memory: MemoryGauge
   package let log: SegmentedLog<PosixFileSystem>
   package let machine: ReplicaMachine
   package let identity: MemberIdentity
@@ -37,12 +38,12 @@ package struct OpenedMember {
     _ configuration: ResolvedConfiguration,
     directory: DataDirectory,
     plan: StartPlan,
-    loopCount: Int,
     logger: Logger
   ) throws {
     let source = configuration.source
     self.directory = directory
     self.plan = plan
+    memory = MemoryGauge(source.memory)
     let who = plan.owner
     let path = directory.path
     standbyMembers =
@@ -66,7 +67,7 @@ package struct OpenedMember {
         "--unsafe-no-fsync: acknowledged writes are LOST when this machine stops or crashes"
       )
     }
-    var options = LMDBStorage.Options()
+    var options = LMDBStorage.Options(memory: source.memory)
     let isNew: Bool = !Files.exists(directory.databaseFile)
     options.encoding.key = dataKey
     options.encoding.compresses = source.compressesStore
@@ -92,11 +93,11 @@ package struct OpenedMember {
     if plan.repair != nil || isNew { try? link.refresh() }
     let base = try LMDBStorage(path: directory.databaseFile, options: options)
     self.base = base
-    let replica = Self.replicaConfiguration(configuration, identity, loopCount: loopCount)
+    let replica = Self.replicaConfiguration(configuration, identity)
     Self.reportMemoryLimit(source, logger)
     let opening = Mailbox<Void>()
     defer { opening.close() }
-    Self.warnOfLowMemory(until: opening, logger)
+    Self.warnOfLowMemory(source.memory, until: opening, logger)
     func open() throws -> RecoveredMember<PosixFileSystem> {
       try RecoveredMember(
         Self.openLog(in: directory, beside: base, plan, source, replica, logger),
@@ -158,8 +159,8 @@ package struct OpenedMember {
   }
 
   private static func reportMemoryLimit(_ source: ServerConfiguration, _ logger: Logger) {
-    guard let limit = MemoryBudget.process.limitBytes else { return }
-    if MemoryBudget.process.isReduced {
+    guard let limit = source.memory.limitBytes else { return }
+    if source.memory.isReduced {
       logger.info(
         "buffers and caches are reduced to fit the memory limit",
         metadata: ["memory-limit-bytes": "\(limit)"]
@@ -174,8 +175,12 @@ package struct OpenedMember {
   }
 
   /// A start cannot refuse keys that it has stored. If their index does not fit, the log at least explains the kill.
-  private static func warnOfLowMemory(until opened: Mailbox<Void>, _ logger: Logger) {
-    guard let limit = MemoryBudget.process.limitBytes else { return }
+  private static func warnOfLowMemory(
+    _ memory: MemoryPlan,
+    until opened: Mailbox<Void>,
+    _ logger: Logger
+  ) {
+    guard let limit = memory.processLimitBytes else { return }
     try? WorkerThread(name: "martlet-memory") {
       while Heap.anonymousBytes < limit / 4 * 3 {
         guard opened.sleep(nanoseconds: 20_000_000) else { return }
@@ -210,18 +215,17 @@ package struct OpenedMember {
 
   private static func replicaConfiguration(
     _ configuration: ResolvedConfiguration,
-    _ identity: MemberIdentity,
-    loopCount: Int
+    _ identity: MemberIdentity
   ) -> ReplicaConfiguration {
     let source = configuration.source
     var replica = ReplicaConfiguration(
       memberID: identity.memberID,
       epoch: identity.epoch,
-      loopCount: loopCount,
+      loopCount: source.memory.eventLoopCount,
       name: source.name,
       clientURLs: configuration.advertiseClientURLs.map(\.description)
     )
-    replica.fit(to: .process)
+    replica.fit(to: source.memory)
     replica.clusterVersion = Version.cluster
     replica.isReconfigurationStrict = source.strictReconfigCheck
     replica.offeredLevel = source.offeredLevel

@@ -5,6 +5,7 @@ import MartletMemberFiles
 import MartletPeer
 import MartletRaft
 import MartletReplica
+import MartletStorage
 import MartletTelemetry
 import MartletThreads
 import Synchronization
@@ -35,6 +36,7 @@ final class SnapshotExchange: Sendable {
       synced: { metrics.snapshotFileSyncs.recordNanoseconds($0) },
       lacksRoom: lacksRoom,
       flush: { _ = await mailbox.ask(ifStopped: .failure(.stopped)) { .flushAll($0) } },
+      hasFreeMemory: { [memory = opened.memory] in memory.allowsSecondIndex },
       offer: { snapshot, message in
         await mailbox.ask(ifStopped: false) { .snapshot(snapshot, message, $0) }
       }

@@ -49,7 +49,7 @@ package final class SnapshotImporter: Sendable {
     synced: @escaping @Sendable (Int64) -> Void = { _ in },
     lacksRoom: @escaping @Sendable () -> Void = {},
     flush: @escaping @Sendable () async -> Void = {},
-    hasFreeMemory: @escaping @Sendable () -> Bool = { FreeMemory.allowsSecondIndex },
+    hasFreeMemory: @escaping @Sendable () -> Bool = { true },
     offer: @escaping Offer
   ) throws {
     self.storage = storage
@@ -292,7 +292,7 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
   }
 
   private func begin() throws -> SnapshotBuilder {
-    var options = LMDBStorage.Options()
+    var options = LMDBStorage.Options(memory: intake.storage.memory)
     options.syncsCommits = false
     options.disk = intake.disk
     options.encoding = intake.storage.encoding

@@ -24,7 +24,7 @@ package struct HeapShrinkPolicy: Sendable {
   private static let measurementPauseNanoseconds: ClosedRange<UInt64> = 10_000_000...5_000_000_000
   private static let growthBytesMin: Int = 1 << 20
 
-  private let limitBytes: Int
+  var limitBytes: Int
   /// The least memory that the process has held beside its data since the last run.
   private var lowestOtherBytes: Int = .max
   private var earliest: UInt64

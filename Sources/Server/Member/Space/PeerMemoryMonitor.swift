@@ -59,8 +59,8 @@ package struct PeerMemoryMonitor: Sendable {
         (peer, options) async throws(RPCError) in
         try await peer.report(Martletpb.MemberReportRequest(), options: options)
       }
-      let budget = MemoryBudget(limitBytes: Int(report.memory?.limitBytes ?? 0))
-      return Limit(memory: MemoryAllowance(budget))
+      let bytes = Int(report.memory?.limitBytes ?? 0)
+      return Limit(memory: MemoryPlan(limitBytes: bytes > 0 ? bytes : nil).data)
     } catch {
       return nil
     }

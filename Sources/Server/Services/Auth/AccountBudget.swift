@@ -7,20 +7,24 @@ enum AccountBudget {
   static let refusalDetails: String =
     "users and roles fill their share of the member's memory; delete some, or add memory"
 
-  private static let bytesMax: Int = (MemoryBudget.process.limitBytes ?? .max) / 32
   /// The memory of a user, a role, a grant or a permission, beside its names and keys.
   private static let entryBytes: Int = 64
   /// A change of a password in a request of up to this many bytes is always admitted.
   private static let passwordChangeBytesMax: Int = 1024
 
   /// Whether a request of this many bytes may be proposed. One that cannot add to the state always may.
-  static func admits(_ operation: ReplicatedOperation, bytes: Int, to state: AuthState) -> Bool {
+  static func admits(
+    _ operation: ReplicatedOperation,
+    bytes: Int,
+    to state: AuthState,
+    memory: MemoryPlan
+  ) -> Bool {
     switch operation {
     case .authUserChangePassword where bytes <= passwordChangeBytesMax:
       true
     case .authUserAdd, .authUserChangePassword, .authUserGrantRole, .authRoleAdd,
       .authRoleGrantPermission:
-      size(of: state) + bytes <= bytesMax
+      size(of: state) + bytes <= memory.authStateBytesMax
     default:
       true
     }

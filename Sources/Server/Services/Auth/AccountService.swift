@@ -209,7 +209,14 @@ final class AccountService: AuthService, @unchecked Sendable {
     guard bytes.count <= shared.settings.requestBytesMax else {
       return call.finish(RPCStatus(.requestTooLarge))
     }
-    guard AccountBudget.admits(operation, bytes: bytes.count, to: loop.callers.state) else {
+    guard
+      AccountBudget.admits(
+        operation,
+        bytes: bytes.count,
+        to: loop.callers.state,
+        memory: shared.settings.memory
+      )
+    else {
       return call.finish(RPCStatus(.noSpace, details: AccountBudget.refusalDetails))
     }
     loop.proposals.send(operation, bytes, call)

@@ -17,12 +17,17 @@ package final class PasswordHasher: Sendable {
   private let decoy: [UInt8]
 
   /// `threadCount` threads have the normal priority, and each remaining processor gets one with a low priority.
-  init(cost: Int, threadCount: Int, waitingMax: Int = PasswordHasher.waitingMax) throws {
+  init(
+    cost: Int,
+    threadCount: Int,
+    processorCount: Int,
+    waitingMax: Int = PasswordHasher.waitingMax
+  ) throws {
     self.cost = cost
     decoy = Bcrypt.setting(cost: cost, salt: Self.randomSalt()) ?? []
     pool = try HashingPool(
       normalThreads: threadCount,
-      lowPriorityThreads: max(0, ProcessorLimit.count - threadCount),
+      lowPriorityThreads: max(0, processorCount - threadCount),
       jobsMax: waitingMax
     )
   }

@@ -39,7 +39,7 @@ package final class ProcessReporter: Sendable {
   package func memory() async -> Martletpb.MemoryReport {
     try? await work.ask("the replica", within: Self.timeout) { await self.measureHolders() }
     var report: Martletpb.MemoryReport = latest.withLock { $0 }
-    report.limitBytes = Int64(MemoryBudget.process.limitBytes ?? 0)
+    report.limitBytes = Int64(shared.memory.plan.limitBytes ?? 0)
     report.anonymousBytes = Int64(Heap.anonymousBytes)
     report.mappedBytes = max(
       0,

@@ -152,9 +152,6 @@ final class ReadAnswer: ResponseSource, @unchecked Sendable {
 
 /// The messages of a streamed range, which the reader pool makes one after the other.
 final class RangeStreamAnswer: ResponseSource, @unchecked Sendable {
-  /// With little memory the messages are shorter, because a caller in this process holds several copies of each.
-  private static let messageBytesMax: Int = max(MemoryBudget.process.scaled(4 << 20), 256 << 10)
-
   // Used by one pool thread at a time.
   private let request: SharedBytes
   private let member: MemberContext
@@ -176,10 +173,10 @@ final class RangeStreamAnswer: ResponseSource, @unchecked Sendable {
     do throws(StoreError) {
       let cursor = if let cursor = self.cursor { cursor } else { try begin() }
       self.cursor = cursor
-      let bytesMax: Int =
-        MemoryBudget.process.isReduced
-        ? min(member.settings.requestBytesMax, Self.messageBytesMax)
-        : member.settings.requestBytesMax
+      let bytesMax: Int = min(
+        member.settings.requestBytesMax,
+        member.settings.memory.rangeMessageBytesMax
+      )
       return try cursor.next(bytesMax: bytesMax, reader: reader, into: &message) ? .more : .last
     } catch {
       return .failed(RPCStatus(RequestError(error)))

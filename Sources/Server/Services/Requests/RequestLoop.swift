@@ -56,7 +56,11 @@ final class RequestLoop: @unchecked Sendable {
     responder = Responder(shared, calls, limits)
     reads = ReadScheduler(number, responder)
     proposals = ProposalSender(number, callers, responder)
-    watchFeed = WatchFeed(eventLoop: eventLoop, statistics: shared.watchStatistics)
+    watchFeed = WatchFeed(
+      eventLoop: eventLoop,
+      statistics: shared.watchStatistics,
+      memory: shared.settings.memory
+    )
   }
 
   /// Makes the loop's watches. On the event loop, before the first request.

@@ -125,7 +125,7 @@ final class Responder: @unchecked Sendable {
         return self.withPooledRead(id) { $0.finish(RPCStatus(.permissionDenied)) }
       }
       let bytes: Int = request.answerBytes(at: shared)
-      guard Self.hasMemory(for: bytes) else {
+      guard Self.hasMemory(for: bytes, shared.memory) else {
         let problem = "the member has too little free memory for a list of \(bytes) bytes"
         return self.withPooledRead(id) { $0.finish(.resourceExhausted("martlet: \(problem)")) }
       }
@@ -148,8 +148,8 @@ final class Responder: @unchecked Sendable {
   }
 
   /// Whether a response that is made as a whole would leave half of the free memory.
-  private static func hasMemory(for bytes: Int) -> Bool {
-    bytes <= ResponseScheduler.responseBytes || bytes <= (FreeMemory.bytes ?? .max) / 2
+  private static func hasMemory(for bytes: Int, _ memory: MemoryGauge) -> Bool {
+    bytes <= ResponseScheduler.responseBytes || bytes <= (memory.freeBytes ?? .max) / 2
   }
 
   /// Makes the flag that is set when the call of a read in the reader pool is cancelled.

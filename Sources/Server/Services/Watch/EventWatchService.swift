@@ -36,11 +36,8 @@ final class EventWatchService: WatchService, @unchecked Sendable {
     feed = loop.watchFeed
     clientWatches = ClientWatchTable(loop.calls.interceptors)
     output = WatchCallOutput(loop: loop)
-    var limits = WatchLimits()
+    var limits = WatchLimits(memory: loop.shared.settings.memory)
     limits.fragmentBytesMax = loop.shared.settings.requestBytesMax
-    // One connection may use half of the member's budget, however many event loops there are.
-    limits.sharedWatchBytesMax = OverloadLimits.watchBytesMax
-    limits.watchBytesMax = min(limits.watchBytesMax, OverloadLimits.watchBytesMax / 2)
     hub = WatchHub(
       store: loop.shared.store,
       output: output,

@@ -28,30 +28,35 @@ final class WatchCallOutput: WatchOutput {
 
   /// Bytes that may wait for the clients of all watch streams of a loop together. Each stream may exceed its share by one
   /// response, and the deep buffers add a quarter.
-  private static let budgetBytes = OverloadLimits.perLoop(256 << 20, divisor: 8)
+  private let budgetBytes: Int
   private static let callBufferBytes = RPCServerConfiguration().outputBufferedBytesMax
   /// A watch that is behind gets one buffer's worth of events per scan, and on a busy machine even a short scan takes many
   /// milliseconds. A few busy streams therefore buffer more than other calls.
-  private static let deepBufferBytes = max(MemoryBudget.process.scaled(2 << 20), callBufferBytes)
-  private static let deepCallsMax = min(16, max(1, budgetBytes / 4 / deepBufferBytes))
+  private let deepBufferBytes: Int
+  private let deepCallsMax: Int
   /// No gRPC client accepts a longer message.
   private static let messageBytesMax: Int = Int(Int32.max)
   /// A caller in this process that assembles a message needs several times its length.
-  private static let assembledBytesMax: Int = MemoryBudget.process.scaled(32 << 20)
+  private let assembledBytesMax: Int
   private static let checkInterval = TimeAmount.milliseconds(10)
 
   init(loop: RequestLoop) {
     self.loop = loop
+    let memory: MemoryPlan = loop.shared.settings.memory
+    budgetBytes = memory.watchOutputBytesMax
+    deepBufferBytes = max(memory.deepWatchBufferBytes, Self.callBufferBytes)
+    deepCallsMax = min(16, max(1, budgetBytes / 4 / deepBufferBytes))
+    assembledBytesMax = memory.assembledMessageBytesMax
   }
 
   var header: ResponseHeader { loop.shared.header }
 
   func divideBudget(among streamCount: Int) {
-    shareBytes = min(max(Self.budgetBytes / max(streamCount, 1), 1), Self.callBufferBytes)
+    shareBytes = min(max(budgetBytes / max(streamCount, 1), 1), Self.callBufferBytes)
   }
 
   func bufferBytes(of stream: UInt64) -> Int {
-    mayBufferDeeply(CallID(rawValue: stream)) ? Self.deepBufferBytes : Self.callBufferBytes
+    mayBufferDeeply(CallID(rawValue: stream)) ? deepBufferBytes : Self.callBufferBytes
   }
 
   func isWritable(_ stream: UInt64) -> Bool {
@@ -61,7 +66,7 @@ final class WatchCallOutput: WatchOutput {
     if loop.limits.delaysEvents(on: call) { return false }
     if isWithinShare(call) { return true }
     // A call that takes nothing although its buffer is empty has lost its stream.
-    guard (1..<Self.deepBufferBytes).contains(call.bufferedBytes), mayBufferDeeply(call.id) else {
+    guard (1..<deepBufferBytes).contains(call.bufferedBytes), mayBufferDeeply(call.id) else {
       return false
     }
     if !deepCalls.contains(call.id) { deepCalls.append(call.id) }
@@ -74,9 +79,9 @@ final class WatchCallOutput: WatchOutput {
 
   /// Whether the call has a deep buffer, or one is free. A call gives up its own by draining it.
   private func mayBufferDeeply(_ id: CallID) -> Bool {
-    if deepCalls.count < Self.deepCallsMax || deepCalls.contains(id) { return true }
+    if deepCalls.count < deepCallsMax || deepCalls.contains(id) { return true }
     deepCalls.removeAll { loop.calls.call($0).map(isWithinShare) ?? true }
-    return deepCalls.count < Self.deepCallsMax
+    return deepCalls.count < deepCallsMax
   }
 
   func notifyWhenWritable(_ stream: UInt64) {
@@ -132,7 +137,7 @@ final class WatchCallOutput: WatchOutput {
   }
 
   func messageBytesMax(of stream: UInt64) -> Int {
-    call(of: stream)?.assemblesMessages == true ? Self.assembledBytesMax : Self.messageBytesMax
+    call(of: stream)?.assemblesMessages == true ? assembledBytesMax : Self.messageBytesMax
   }
 
   func beginMessage(_ stream: UInt64, length: Int) {

@@ -14,9 +14,10 @@ final class WatchFeed: Sendable {
   private let isNoticeUnderWay = Atomic<Bool>(false)
 
   /// Bytes of events that may be on their way to one event loop.
-  static let pendingBytesMax = MemoryBudget.process.scaled(32 << 20)
+  private let pendingBytesMax: Int
 
-  init(eventLoop: any EventLoop, statistics: WatchStatistics) {
+  init(eventLoop: any EventLoop, statistics: WatchStatistics, memory: MemoryPlan) {
+    pendingBytesMax = memory.pendingEventBytesMax
     self.eventLoop = eventLoop
     self.statistics = statistics
   }
@@ -31,7 +32,7 @@ final class WatchFeed: Sendable {
   func post(_ block: EventBlock, to loop: RequestLoop) {
     guard isWanted.load(ordering: .sequentiallyConsistent) else { return }
     let bytes = block.block.count
-    guard pendingBytes.load(ordering: .relaxed) + bytes <= Self.pendingBytesMax else {
+    guard pendingBytes.load(ordering: .relaxed) + bytes <= pendingBytesMax else {
       return postNotice(loop)
     }
     pendingBytes.add(bytes, ordering: .relaxed)

@@ -38,7 +38,6 @@ package final class AuditLog: Sendable {
     var isStopping = false
   }
 
-  package static let bufferBytesDefault = MemoryBudget.process.scaled(16 << 20)
   private static let writeIntervalMicroseconds: UInt32 = 20_000
   private static let summaryIntervalNanoseconds: UInt64 = 1_000_000_000
   /// How long a stop waits for the remaining lines.
@@ -65,11 +64,11 @@ package final class AuditLog: Sendable {
   /// Opens the file.
   package init(
     _ settings: AuditSettings,
-    bufferBytesMax: Int = bufferBytesDefault,
+    bufferBytesMax: Int? = nil,
     logger: Logger
   ) throws(ConfigurationError) {
     self.settings = settings
-    self.bufferBytesMax = bufferBytesMax
+    self.bufferBytesMax = bufferBytesMax ?? settings.bufferBytesMax
     self.logger = logger
     let file: AuditFile
     do {

@@ -84,6 +84,7 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
   var place: Martletpb.BackupWriter {
     .init(memberID: member.node.id.rawValue, site: member.node.name)
   }
+  var memory: MemoryPlan { .unlimited }
   var isStopping: Bool { member.isStopping || process.hasEnded }
 
   var status: ArchiveHostStatus {

@@ -190,7 +190,7 @@ extension SimulatedBackup {
       _ = process.startThread { [unowned self] in
         let result = Result<Revision, any Error> {
           let location = BackupLocation(try ObjectStoreURL(store.url), history)
-          let source = BackupSource(location, in: store, keys: keys)
+          let source = BackupSource(location, in: store, keys: keys, memory: .unlimited)
           let replay = try PointRestore(from: source, until: nil)
             .run(makeFile: { MemoryStorage() }, progress: { _, _, _ in })
           try replay.waitForFlush()

@@ -53,7 +53,7 @@ struct Thresholds {
       inlineOneIn: choose(nil, 1, 3),
       intactIndexEntries: choose(nil, Int.max, 3, 20),
       copiedTombstoneBytesMax: choose(Store.copiedTombstoneBytesMax, 0, 0, 100),
-      pieceBytesMax: choose(FlushJob.pieceBytesMax, 1, 1, 70),
+      pieceBytesMax: choose(MemoryPlan.unlimited.flushPieceBytesMax, 1, 1, 70),
       waitingDeletionsMax: choose(Int.max, 8, 30),
       secondIndexBytesMax: choose(Int.max, 0, 2000)
     )

@@ -114,12 +114,10 @@ struct EventWriter: ~Copyable {
   /// Once `byteCount` exceeds this, further events are left out, and the owner must discard the others.
   let bytesMax: Int
 
-  /// The events of a larger batch are left for watches to read from the store.
-  static let batchBytesMax: Int = max(MemoryBudget.process.scaled(16 << 20), 1 << 20)
   static let capacityInitial = 4096
   static let capacityMax = 256 << 10
 
-  init(bytesMax: Int = batchBytesMax) {
+  init(bytesMax: Int) {
     self.bytesMax = bytesMax
     writer = ByteWriter(capacity: Self.capacityInitial)
   }

@@ -8,7 +8,7 @@ package struct EventScan: Sendable {
   package var filter: [Span]?
   /// The scan ends with the main revision in which it has found this many bytes of events.
   package var bytesMax = 512 << 10
-  package var limits = RevisionLimits()
+  package var limits = RevisionLimits(memory: .unlimited)
   /// Whether a watch is going to read previous pairs.
   package var wantsPreviousPairs: Bool = false
   /// Whether the scan also brings the events' previous pairs into memory.
@@ -64,10 +64,12 @@ package struct EventScan: Sendable {
 /// The sizes from which a revision is large. Its last event does not count, so a single event is never large.
 package struct RevisionLimits: Sendable {
   /// For its events, in bytes. All watches share the encoding of a smaller revision.
-  package var eventBytes: Int = max(MemoryBudget.process.scaled(4 << 20), 256 << 10)
+  package var eventBytes: Int
 
   /// For its events with their previous pairs, which an event loop reads itself, in bytes.
   package var bytesWithPreviousPairs: Int { min(eventBytes, 1 << 20) }
 
-  package init() {}
+  package init(memory: MemoryPlan) {
+    eventBytes = memory.revisionEventBytesMax
+  }
 }

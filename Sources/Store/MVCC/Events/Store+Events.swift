@@ -40,7 +40,7 @@ extension Store {
     guard recordsEvents, events.byteCount + count * Self.deleteEventBytes > events.bytesMax
     else { return }
     recordsEvents = false
-    events = EventWriter()
+    events = EventWriter(bytesMax: events.bytesMax)
   }
 
   /// Within `endBatch`. A batch has watchers but no events if the first one began during a pause, or after `limitEvents`. The

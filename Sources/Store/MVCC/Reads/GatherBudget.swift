@@ -1,4 +1,3 @@
-import MartletBase
 import Synchronization
 
 /// Bounds the memory that all ranges which are sorted or filtered hold together, from their gathering until their last pair is sent.
@@ -31,11 +30,8 @@ package final class GatherBudget: Sendable {
   private let uncountedBytesMax: Int
   private let heldBytes = Atomic<Int>(0)
 
-  /// By default, a sixteenth of the memory. A range that is not counted takes no more than the pieces of its response do.
-  package init(
-    bytesMax: Int = (MemoryBudget.process.limitBytes ?? .max) / 16,
-    uncountedBytesMax: Int = 512 << 10
-  ) {
+  /// A range that is not counted takes no more than the pieces of its response do.
+  package init(bytesMax: Int, uncountedBytesMax: Int = 512 << 10) {
     self.bytesMax = bytesMax
     self.uncountedBytesMax = uncountedBytesMax
   }

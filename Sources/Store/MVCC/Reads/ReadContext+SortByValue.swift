@@ -8,7 +8,7 @@ import MartletStorage
 // thus read once for each level, and a sample of a thousand values sorts a million pairs in two levels.
 extension ReadContext {
   /// The memory of a sample, which always has at least one value.
-  private static let sampleBytesMax: Int = max(1 << 20, MemoryBudget.process.scaled(2 << 20))
+  private var sampleBytesMax: Int { store.storage.memory.sortSampleBytesMax }
   /// The memory that a value of the sample takes beside its bytes.
   private static let sampleOverheadBytes: Int = 96
 
@@ -66,7 +66,7 @@ extension ReadContext {
     var sample: [Int: [UInt8]] = [:]
     var bytes = 0
     var place: Int = group.count / 2
-    while sample.count < group.count, bytes < Self.sampleBytesMax {
+    while sample.count < group.count, bytes < sampleBytesMax {
       let value = [UInt8](try value(of: group[place]))
       sample[place] = value
       bytes += value.count + Self.sampleOverheadBytes

@@ -1,5 +1,6 @@
 import MartletBase
 package import MartletProto
+import MartletStorage
 
 /// A page of a list whose client is likely to request the following page next.
 package struct ListPage: Sendable {
@@ -23,7 +24,6 @@ package struct ListPage: Sendable {
 }
 
 extension Store {
-  private static let readAheadBytesMax = MemoryBudget.process.scaled(16 << 20)
   /// A page counts as resident if this many of its first pairs are.
   private static let readAheadSamples = 16
 
@@ -41,7 +41,7 @@ extension Store {
             return
           }
           var read = PairRead(span: span, revision: wanted, limit: page.limit)
-          read.bytesMax = Self.readAheadBytesMax
+          read.bytesMax = storage.memory.readAheadBytesMax
           context.forEachChange(of: read, continuing: true) { revision in
             revisions.append(revision)
             return true

@@ -14,9 +14,6 @@ struct CompactionProgress {
     case storage
   }
 
-  /// The most revisions that one transaction deletes. Each may change a page of its own, which stays in memory until the commit.
-  static let deletionsMax: Int = max(2000, MemoryBudget.process.scaled(10_000))
-
   var phase = Phase.idle
   /// Whether the work on the index pauses until storage has deleted what was dropped so far.
   var isDraining: Bool = false
@@ -34,9 +31,14 @@ struct CompactionProgress {
 /// Bounds the memory of a compaction's revisions on their way from the index to the file.
 package struct CompactionLimits: Sendable {
   /// They are handed to storage, which sorts and packs them, when they are this many.
-  package var droppedMax: Int = MemoryBudget.process.scaled(128 << 10)
+  package var droppedMax: Int
   /// With this many, of about 4 bytes each, the index waits. The more are deleted together, the less often a page is rewritten.
-  package var waitingMax: Int = MemoryBudget.process.scaled(16 << 20)
+  package var waitingMax: Int
+
+  init(memory: MemoryPlan) {
+    droppedMax = memory.droppedRevisionCountMax
+    waitingMax = memory.waitingDeletionCountMax
+  }
 }
 
 extension Store {
@@ -120,7 +122,7 @@ extension Store {
   /// Commits one transaction of deletions, unless they have to wait. Returns whether storage has more to do.
   private func deleteDropped(quotaBytes: Int?) throws(StorageError) -> Bool {
     let progress = try storage.commitDeletions(
-      countMax: CompactionProgress.deletionsMax,
+      countMax: storage.memory.transactionDeletionCountMax,
       quotaBytes: quotaBytes
     )
     guard progress != .idle || storage.waitingDeletions > 0 else { return false }

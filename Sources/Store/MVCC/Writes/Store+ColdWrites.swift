@@ -14,8 +14,6 @@ package enum WriteRequest {
 extension Store {
   /// A request that reads more pairs is assumed to need the disk, because each probe takes system calls.
   private static let probedPairsMax = 256
-  /// Further pairs of one range might evict the first ones.
-  private static let loadedBytesMax = MemoryBudget.process.scaled(256 << 20)
 
   /// Whether reads can wait for a disk at all. Apply thread.
   package var usesPageCache: Bool { applyReader.usesPageCache }
@@ -49,7 +47,8 @@ extension Store {
       while loader.count < PairLoader.batchPairsMax, let (request, pairBytesMax) = next() {
         context.forEachRead(of: request, pairBytesMax) { read in
           var read = read
-          read.bytesMax = min(read.bytesMax, Self.loadedBytesMax)
+          // Further pairs of one range might evict the first ones.
+          read.bytesMax = min(read.bytesMax, storage.memory.coldWriteBytesMax)
           if !isFirst { read.limit = min(read.limit, PairLoader.batchPairsMax - loader.count) }
           context.forEachChange(of: read) { revision in
             if loader.add(revision) { whilePaused?() }

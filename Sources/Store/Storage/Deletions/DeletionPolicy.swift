@@ -16,7 +16,8 @@ package enum DeletionPolicy {
     _ shares: [ChangeRevision: Double],
     bytesInUse: Int,
     bytesOccupied: Int,
-    quotaBytes: Int?
+    quotaBytes: Int?,
+    memory: MemoryPlan
   ) -> [ChangeRevision] {
     let wasteMax: Int = max(bytesInUse / 8, min(bytesInUse, (quotaBytes ?? .max) - bytesInUse) / 3)
     // A nearly empty block is cheap to pack, and its entries in the index do not count as waste.
@@ -24,7 +25,7 @@ package enum DeletionPolicy {
       bytesOccupied - bytesInUse > wasteMax
       ? Double(wasteMax) / Double(bytesInUse + wasteMax) : 0.75
     // Until the transaction ends, the file holds both copies of a block, and memory the new one.
-    let countMax: Int = max(2, min(bytesInUse, MemoryBudget.process.scaled(512 << 20)) / (32 << 20))
+    let countMax: Int = min(max(2, bytesInUse / (32 << 20)), memory.packedBlockCountMax)
     return shares.lazy.filter { $0.value >= shareMin }
       .sorted { ($0.value, $1.key) > ($1.value, $0.key) }.prefix(countMax).map(\.key).sorted()
   }

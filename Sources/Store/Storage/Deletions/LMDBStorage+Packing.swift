@@ -14,7 +14,8 @@ extension LMDBStorage {
         environment.deletedShares,
         bytesInUse: bytesInUse,
         bytesOccupied: bytesOccupied,
-        quotaBytes: quotaBytes
+        quotaBytes: quotaBytes,
+        memory: memory
       )
       guard !bounds.isEmpty else { return }
       // A failure, as on a full disk, must not keep the compaction from ending, so it forgets all blocks.

@@ -6,8 +6,6 @@ extension LMDBStorage {
   /// How many bytes of pairs one step of `extendIndex` reads: the lower bound, and twice what was committed since the previous step,
   /// so that the index gains on any writes. Commits wait meanwhile. The upper bound is twice a replica's largest commit.
   private static let indexStepBytes: ClosedRange<Int> = (16 << 20)...(512 << 20)
-  /// A transaction keeps its pages in memory, and the index of long keys is nearly as large as their records.
-  private static let firstIndexStepBytes: Int = MemoryBudget.process.scaled(32 << 20)
 
   package var indexBytes: Int { published.withLock { $0.summary.index?.space ?? 0 } }
 
@@ -48,7 +46,8 @@ extension LMDBStorage {
     batch.forEachRevision { space += RecordSpace.bytes(ofPair: $1.bytes.count) }
     guard space >= options.indexedBytesMin else { return }
     environment.hasTriedIndex = true
-    let bytes: Int = Self.firstIndexStepBytes
+    // A transaction keeps its pages in memory, and the index of long keys is nearly as large as their records.
+    let bytes: Int = memory.firstIndexStepBytes
     while try environment.extendIndex(stepBytes: bytes...bytes, path: path) > 0 {}
   }
 

@@ -22,9 +22,10 @@ final class LMDBEnvironment: @unchecked Sendable {
   private(set) var pageBytes = 0
   let syncsCommits: Bool
   let prefersSpeed: Bool
+  let memory: MemoryPlan
   let pageCache: PageCacheCalls
   let codec: RecordCodec
-  private(set) lazy var encoder = RecordEncoder(codec, compresses: compresses)
+  private(set) lazy var encoder = RecordEncoder(codec, compresses: compresses, memory: memory)
   var committed = Committed()
   /// The `plainSpace` of the file at the last step of `extendIndex`.
   var spaceAtIndexStep: Int?
@@ -82,6 +83,7 @@ final class LMDBEnvironment: @unchecked Sendable {
     syncsCommits = options.syncsCommits
     compresses = options.encoding.compresses
     prefersSpeed = options.prefersSpeed
+    memory = options.memory
     pageCache = options.pageCache
     indexBlockBytes = options.indexBlockBytes
     codec = RecordCodec(

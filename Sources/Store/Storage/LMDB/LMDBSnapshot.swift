@@ -5,7 +5,7 @@ import Synchronization
 /// A read transaction of LMDB, with the cursor that verifies its records. One thread at a time may use it.
 final class LMDBSnapshot {
   /// How many bytes a scan reads before it drops the pages that it made resident.
-  private static let residentBytesMax = MemoryBudget.process.scaled(32 << 20)
+  private let residentBytesMax: Int
 
   let records: RecordCursor
   let prefetcher: PagePrefetcher
@@ -31,6 +31,7 @@ final class LMDBSnapshot {
     }
     prefetcher = PagePrefetcher(environment, begun)
     self.environment = environment
+    residentBytesMax = environment.memory.scanResidentBytesMax
     transaction = begun
   }
 
@@ -133,7 +134,7 @@ final class LMDBSnapshot {
 
   func noteRead(_ bytes: Int) {
     residentBytes += bytes
-    if residentBytes > Self.residentBytesMax { dropResidentPages() }
+    if residentBytes > residentBytesMax { dropResidentPages() }
   }
 
   /// Gives back the memory of the pages that scans have read.

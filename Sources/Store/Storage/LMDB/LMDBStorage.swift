@@ -21,6 +21,7 @@ package final class LMDBStorage: RevisionStorage {
   }
 
   package struct Options: Sendable {
+    package let memory: MemoryPlan
     /// Address space to map at first, in bytes; doubled whenever the file outgrows it. Less is mapped where
     /// the address space is limited.
     package var mapBytes = 64 << 30
@@ -49,7 +50,7 @@ package final class LMDBStorage: RevisionStorage {
     /// another one must fit into that one's quota.
     package var prefersSpeed = false
     /// The memory for the content of compressed records that were read recently, in bytes.
-    package var cacheBytes = MemoryBudget.process.scaled(64 << 20)
+    package var cacheBytes: Int
     /// A store needs an index from this size on, which is that of its revisions without compression. A smaller one is read quickly.
     package var indexedBytesMin = 64 << 20
     /// A block of the index takes no further entry at this size, before compression.
@@ -59,7 +60,11 @@ package final class LMDBStorage: RevisionStorage {
     /// Called when a step of an install has failed and is about to be tried again.
     package var willRetry: (@Sendable (StorageError) -> Void)?
 
-    package init() {}
+    /// A member passes its plan. The default suits a tool, which has its process to itself.
+    package init(memory: MemoryPlan = MemoryPlan(.read())) {
+      self.memory = memory
+      cacheBytes = memory.storeCacheBytes
+    }
   }
 
   /// A defragmentation stops commits for its last round when the round before copied fewer bytes than this.
@@ -177,6 +182,8 @@ package final class LMDBStorage: RevisionStorage {
   deinit {
     close()
   }
+
+  package var memory: MemoryPlan { options.memory }
 
   /// Closes the file, so that it can be opened again while references to this object remain. No reader may be
   /// between `begin` and `end`, and no other call may be in progress. Later calls fail.

@@ -13,7 +13,7 @@ package final class RawFile {
   private var buffer = ByteWriter()
 
   /// Checks only the pages that lead to the format.
-  package init(path: String) throws(StorageError) {
+  package init(path: String, memory: MemoryPlan) throws(StorageError) {
     self.path = path
     let file: OpenFile = try StorageError.wrapping(OpenFile(reading: path))
     defer { file.close() }
@@ -24,7 +24,7 @@ package final class RawFile {
       path: path,
       around: [KeyRange(NamedKey.format)]
     )
-    var options = LMDBStorage.Options()
+    var options = LMDBStorage.Options(memory: memory)
     options.isReadOnly = true
     options.mapBytes = 0
     options.cacheBytes = 0

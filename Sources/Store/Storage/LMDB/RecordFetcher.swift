@@ -20,9 +20,6 @@ struct RecordFetcher {
     let target: Range<Int>?
   }
 
-  /// Limits both what is copied and what is only requested.
-  private static let bytesMax = MemoryBudget.process.scaled(4 << 20)
-
   let records = FetchedRecords()
   /// Whether a page was not in the page cache.
   private(set) var hasMissed = false
@@ -42,7 +39,7 @@ struct RecordFetcher {
     self.revisions = revisions
     self.environment = environment
     descriptor = environment.descriptor
-    overflowBytesLeft = includesOverflows ? Self.bytesMax : 0
+    overflowBytesLeft = includesOverflows ? environment.memory.fetchedRecordBytesMax : 0
     records.entries.reserveCapacity(revisions.count)
     var steps = [Step(offset: root, position: 0, revisions: revisions.indices)]
     for _ in 0..<LMDBPage.levelsMax where !steps.isEmpty {
@@ -93,7 +90,8 @@ struct RecordFetcher {
     from leaf: LMDBPage,
     at position: Int
   ) {
-    for node in leaf.nodes(of: revision) where records.bytes.count < Self.bytesMax {
+    for node in leaf.nodes(of: revision)
+    where records.bytes.count < environment.memory.fetchedRecordBytesMax {
       let start = records.bytes.count
       if records.entries.last?.revision != revision {
         records.entries.append(.init(revision: revision, range: start..<start, leaf: position))
@@ -111,7 +109,9 @@ struct RecordFetcher {
   private mutating func addOverflow(_ pages: Range<Int>, dataBytes: Int) {
     overflowBytesLeft -= pages.count
     guard dataBytes <= RecordCache.smallBytesMax else {
-      return overflows.append(Overflow(pages: pages.prefix(Self.bytesMax), target: nil))
+      return overflows.append(
+        Overflow(pages: pages.prefix(environment.memory.fetchedRecordBytesMax), target: nil)
+      )
     }
     let start = records.bytes.count
     records.bytes.reserve(dataBytes).initializeMemory(

@@ -31,9 +31,6 @@ package final class FlushJob: @unchecked Sendable {
     var remaining: [Deletions] = []
   }
 
-  /// LMDB keeps the pages of a transaction in memory, and larger ones are no faster.
-  package static let pieceBytesMax: Int = max(1 << 20, MemoryBudget.process.scaled(4 << 20))
-
   init(
     storage: TieredStorage,
     table: Memtable?,
@@ -54,7 +51,8 @@ package final class FlushJob: @unchecked Sendable {
   /// When it throws, the stored state is that from before the job, and it can be called again. A job that
   /// `TieredStorage.install(from:)` made void does nothing. `compressed` spares it the compression of those revisions.
   package func run(compressed: CompressedValues? = nil) throws(StorageError) {
-    while try !commitPiece(compressed: compressed) {}
+    let bytesMax: Int = storage.memory.flushPieceBytesMax
+    while try !commitPiece(bytesMax: bytesMax, compressed: compressed) {}
   }
 
   /// Does the next transaction of `run`, and returns whether it was the last one.
@@ -62,7 +60,7 @@ package final class FlushJob: @unchecked Sendable {
   /// Only runs of tombstones can make a table larger than the memory that it may take. A table with less than `bytesMax` of them
   /// is therefore one piece.
   package func commitPiece(
-    bytesMax: Int = FlushJob.pieceBytesMax,
+    bytesMax: Int,
     compressed: CompressedValues? = nil
   ) throws(StorageError) -> Bool {
     try storage.commits.withLock { installs throws(StorageError) in

@@ -1,6 +1,6 @@
 import CMartletSupport
 import Glibc
-import MartletBase
+package import MartletBase
 import MartletFiles
 
 /// How much freed memory malloc keeps for reuse.
@@ -10,8 +10,6 @@ import MartletFiles
 package enum Heap {
   /// Allocations of this size get a mapping of their own, which is unmapped when they are freed.
   private static let mappedBytesMin: Int32 = 16 << 20
-  /// The most free memory that stays at the end of each of malloc's heaps until `shrink`.
-  private static let keptBytesMax = Int32(MemoryBudget.process.scaled(32 << 20))
   /// glibc's own ratio, which it applies to the whole machine instead of a container.
   private static let heapsPerProcessor = 8
   /// Stays open, because the memory must also be measured when clients have used all descriptors.
@@ -30,11 +28,17 @@ package enum Heap {
     return pages.count < 3 || pages[2] == 0 ? 0 : pages[1] - pages[2]
   }
 
-  /// Sets the thresholds for the whole process, unless its environment does.
-  package static func keepFreedMemory() {
-    martlet_set_heap_thresholds(mappedBytesMin, keptBytesMax)
-    let count = min(heapsPerProcessor * ProcessorLimit.count, AddressSpace.heapsMax ?? .max)
+  /// Sets the thresholds for the whole process, unless its environment does. The first call also fixes the number of heaps.
+  package static func keepFreedMemory(_ memory: MemoryPlan) {
+    martlet_set_heap_thresholds(mappedBytesMin, Int32(memory.keptHeapBytesMax))
+    let count = min(heapsPerProcessor * memory.processorCount, AddressSpace.heapsMax ?? .max)
     martlet_anchor_heaps(Int32(clamping: count))
+  }
+
+  /// With transparent huge pages, each stack and heap takes memory in steps of 2 MiB, and the kernel fills the gaps that `shrink` has
+  /// returned. No share of the `MemoryPlan` covers that.
+  package static func disableHugePages() {
+    martlet_disable_huge_pages()
   }
 
   /// Like `trim`, and also returns the memory that is kept for reuse.
@@ -51,13 +55,14 @@ package enum Heap {
 
 /// Detects the end of a large backlog of memtables or log entries, or of a key index. malloc would keep that memory for as long as any later allocation lives.
 package struct HeapTrimPolicy: Sendable {
-  /// The memory of a smaller backlog is kept for reuse.
-  static let backlogBytesMin = MemoryBudget.process.scaled(64 << 20)
+  private let backlogBytesMin: Int
 
   /// The largest backlog since the last trim.
   private var peakBytes = 0
 
-  package init() {}
+  package init(memory: MemoryPlan) {
+    backlogBytesMin = memory.trimmedBacklogBytesMin
+  }
 
   /// Notes that memory other than memtables was freed.
   package mutating func noteFreed(bytes: Int) {
@@ -67,7 +72,7 @@ package struct HeapTrimPolicy: Sendable {
   /// Notes a finished flush and the size of the remaining memtables. Returns whether the heap is to be trimmed.
   package mutating func noteFlush(bytes: Int, remainingBytes: Int) -> Bool {
     peakBytes = max(peakBytes, bytes + remainingBytes)
-    guard peakBytes >= Self.backlogBytesMin, remainingBytes <= peakBytes / 8 else { return false }
+    guard peakBytes >= backlogBytesMin, remainingBytes <= peakBytes / 8 else { return false }
     peakBytes = 0
     return true
   }

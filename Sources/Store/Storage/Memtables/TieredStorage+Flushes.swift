@@ -47,7 +47,7 @@ extension TieredStorage {
 
   /// Notes that the caller has freed memory at once. If it is much, a later flush returns it to the system. Any thread.
   package func noteFreed(bytes: Int) {
-    guard bytes >= HeapTrimPolicy.backlogBytesMin else { return }
+    guard bytes >= memory.trimmedBacklogBytesMin else { return }
     heapTrimPolicy.withLock { $0.noteFreed(bytes: bytes) }
   }
 

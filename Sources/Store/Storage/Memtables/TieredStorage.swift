@@ -43,13 +43,6 @@ import Synchronization
 /// what is removed by that. The metadata must also contain the current revision, because compaction can
 /// delete the newest one.
 package final class TieredStorage: @unchecked Sendable {
-  package struct Options: Sendable {
-    /// How much memory of flushed memtables is kept for the next ones, in bytes.
-    package var keptBytesMax = MemoryBudget.process.scaled(16 << 20)
-
-    package init() {}
-  }
-
   /// A list of memtables, oldest first; the last one is (or was) active.
   final class TableList: Sendable {
     let tables: [Memtable]
@@ -74,6 +67,8 @@ package final class TieredStorage: @unchecked Sendable {
 
   /// The store below the memtables.
   package let base: any RevisionStorage
+  /// The plan of `base`.
+  package let memory: MemoryPlan
   let shared: Mutex<Shared>
   /// Held during every commit, so that none runs at the same time as `install`. Its value counts the
   /// installs.
@@ -86,7 +81,7 @@ package final class TieredStorage: @unchecked Sendable {
   let usage: Mutex<Usage>
   let inUse = Atomic<Int>(0)
   let pool: ChunkPool
-  let heapTrimPolicy = Mutex(HeapTrimPolicy())
+  let heapTrimPolicy: Mutex<HeapTrimPolicy>
   // Only the writer uses the following fields.
   private var active: Memtable
   private var scratch = ByteWriter(capacity: TieredStorage.scratchBytesInitial)
@@ -95,9 +90,11 @@ package final class TieredStorage: @unchecked Sendable {
   /// Owned for the duration of a call, because several threads take turns as the writer.
   private let confinement = ThreadConfinement()
 
-  package init(over base: any RevisionStorage, options: Options = Options()) {
+  package init(over base: any RevisionStorage) {
     self.base = base
-    pool = ChunkPool(keptBytesMax: options.keptBytesMax)
+    memory = base.memory
+    heapTrimPolicy = Mutex(HeapTrimPolicy(memory: memory))
+    pool = ChunkPool(keptBytesMax: memory.keptMemtableBytesMax)
     active = Memtable(pool: pool)
     shared = Mutex(Shared(list: TableList([active])))
     usage = Mutex(Usage(flushed: base.bytesInUse))

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletCompression
 
 /// Samples the values that a store writes, and trains a dictionary from them at growing intervals.
@@ -15,10 +16,15 @@ struct DictionaryTrainer {
   /// Training takes 12 MiB, which a nearly full member needs for its buffers.
   private static let freeBytesMin: Int = 48 << 20
 
+  private let memory: MemoryPlan
   private var intervalBytes = sampleBytes
   private var offeredBytes = 0
   private var samples: [[UInt8]] = []
   private var sampledBytes = 0
+
+  init(memory: MemoryPlan) {
+    self.memory = memory
+  }
 
   /// Notes a value. At the end of an interval, returns a dictionary if it saves a tenth more than `current`.
   mutating func offer(
@@ -40,7 +46,7 @@ struct DictionaryTrainer {
       samples = []
       sampledBytes = 0
     }
-    guard FreeMemory.bytes ?? .max >= Self.freeBytesMin else { return nil }
+    guard MemoryGauge(memory).freeBytes ?? .max >= Self.freeBytesMin else { return nil }
     var probes: [[UInt8]] = []
     var training: [[UInt8]] = []
     for (index, sample) in samples.enumerated() {

@@ -39,7 +39,7 @@ final class RecordEncoder {
   private let cipher: Cipher?
   private let compressor: Compressor?
   private lazy var fastCompressor = Compressor(isFast: true)
-  private var trainer = DictionaryTrainer()
+  private var trainer: DictionaryTrainer
   private var dictionary: (number: Int, content: CompressionDictionary)?
   /// The dictionary of the last frame that came from another store, and its number in this one.
   private var adopted: (number: Int, content: CompressionDictionary)?
@@ -47,8 +47,9 @@ final class RecordEncoder {
   private var frame = ByteWriter()
   private var associated = ByteWriter()
 
-  init(_ codec: RecordCodec, compresses: Bool) {
+  init(_ codec: RecordCodec, compresses: Bool, memory: MemoryPlan) {
     self.codec = codec
+    trainer = DictionaryTrainer(memory: memory)
     cipher = codec.format.key.map(Cipher.init)
     compressor = compresses ? Compressor() : nil
     dictionary = codec.dictionaries.withLock { all in all.last.map { (all.count, $0) } }

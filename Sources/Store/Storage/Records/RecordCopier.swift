@@ -32,9 +32,9 @@ final class RecordCopier {
   }
 
   private static let batchBytes = 256 << 10
-  private static let queuedBytesMax = MemoryBudget.process.scaled(16 << 20)
   private static let helpersMax = 3
 
+  private let memory: MemoryPlan
   private let source: RecordCodec
   private let decoder: RecordDecoder
   private let encoder: RecordEncoder
@@ -50,6 +50,7 @@ final class RecordCopier {
 
   init(from first: ChangeRevision, of source: LMDBEnvironment, to target: LMDBEnvironment) {
     next = first
+    memory = target.memory
     self.source = source.codec
     decoder = RecordDecoder(source.codec)
     encoder = target.encoder
@@ -62,7 +63,7 @@ final class RecordCopier {
 
   /// Writes the next batch. `snapshot` must not be older than that of the previous call.
   func copyBatch(from snapshot: LMDBSnapshot, to writer: inout RecordWriter) throws(StorageError) {
-    while !isAtEnd, queuedBytes < Self.queuedBytesMax { try readBatch(from: snapshot) }
+    while !isAtEnd, queuedBytes < memory.copiedRecordBytesMax { try readBatch(from: snapshot) }
     let batch = queue.removeFirst()
     queuedBytes -= batch.contentBytes
     copiedBytes += batch.contentBytes
@@ -109,7 +110,7 @@ final class RecordCopier {
     queue.append(batch)
     queuedBytes += batch.contentBytes
     // The helpers would not be worth their start for less than one full queue.
-    guard encoder.compresses, copiedBytes > 0, ProcessorLimit.count > 1 else { return }
+    guard encoder.compresses, copiedBytes > 0, memory.processorCount > 1 else { return }
     if !hasHelpers { startHelpers() }
     unclaimed.batches.withLock { $0.append(batch) }
     unclaimed.wakeUps.post(())
@@ -117,7 +118,7 @@ final class RecordCopier {
 
   private func startHelpers() {
     hasHelpers = true
-    for _ in 0..<min(ProcessorLimit.count - 1, Self.helpersMax) {
+    for _ in 0..<min(memory.processorCount - 1, Self.helpersMax) {
       // The copier itself does what no helper has prepared.
       try? WorkerThread(name: "martlet-copy") { [unclaimed, source] in
         WorkerThread.lowerPriority()

@@ -5,7 +5,7 @@ package import MartletBase
 package final class RevisionCoder {
   private let codec: RecordCodec
   private let compresses: Bool
-  private lazy var encoder = RecordEncoder(codec, compresses: compresses)
+  private lazy var encoder = RecordEncoder(codec, compresses: compresses, memory: .unlimited)
   private lazy var decoder = RecordDecoder(codec)
 
   package convenience init(_ encoding: StoreEncoding) {

@@ -4,6 +4,7 @@
 #include <malloc.h>
 #include <pthread.h>
 #include <semaphore.h>
+#include <sys/prctl.h>
 #endif
 #include <stdlib.h>
 #include <string.h>
@@ -38,6 +39,12 @@ void martlet_set_heap_thresholds(int mapped_bytes_min, int kept_bytes_max) {
 #else
     (void)mapped_bytes_min;
     (void)kept_bytes_max;
+#endif
+}
+
+void martlet_disable_huge_pages(void) {
+#ifdef __linux__
+    (void)prctl(PR_SET_THP_DISABLE, 1UL, 0UL, 0UL, 0UL);
 #endif
 }
 

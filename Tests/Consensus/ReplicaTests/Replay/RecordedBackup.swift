@@ -131,7 +131,12 @@ final class RecordedBackup {
 
   func source(keys: [SecretKey]? = nil) throws -> BackupSource {
     let location = try BackupLocation("file://\(directory)")
-    return BackupSource(location, in: objects, keys: keys ?? key.map { [$0] } ?? [])
+    return BackupSource(
+      location,
+      in: objects,
+      keys: keys ?? key.map { [$0] } ?? [],
+      memory: .unlimited
+    )
   }
 
   func restore(

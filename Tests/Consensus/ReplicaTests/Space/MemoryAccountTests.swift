@@ -309,7 +309,7 @@ struct MemoryAccountTests {
       name: "m",
       clientURLs: []
     )
-    configuration.fit(to: MemoryBudget(limitBytes: limit))
+    configuration.fit(to: MemoryPlan(limitBytes: limit))
     let allowance = try #require(configuration.dataMemory)
     let keyCount: Int = limit / 200
     #expect(

@@ -57,6 +57,9 @@ void martlet_set_heap_thresholds(int mapped_bytes_min, int kept_bytes_max);
 /// Has malloc return the free pages of its heaps to the system.
 void martlet_trim_heaps(void);
 
+/// Turns transparent huge pages off for this process, if the kernel allows it.
+void martlet_disable_huge_pages(void);
+
 /// Fixes the number of malloc's heaps, unless the environment does, and prepares them for `martlet_shrink_heaps`. Call it
 /// once, early, and after `martlet_set_heap_thresholds`.
 void martlet_anchor_heaps(int count);

@@ -1,7 +1,7 @@
 import MartletBase
 import Testing
 
-struct MemoryBudgetTests {
+struct MemoryLimitTests {
   private static let unified = "30 20 0:26 / /cg rw shared:4 - cgroup2 cgroup2 rw,nsdelegate\n"
   private static let unlimited = "9223372036854771712\n"
 
@@ -10,12 +10,7 @@ struct MemoryBudgetTests {
     var files = files
     files["/proc/self/cgroup"] = cgroup
     files["/proc/self/mountinfo"] = mounts
-    return MemoryLimit.ofCgroups { files[$0] }
-  }
-
-  @Test func theProcessorsFollowTheMemory() {
-    let counts = [64 << 20, 2 << 30, 8 << 30].map { MemoryBudget(limitBytes: $0).processorsMax }
-    #expect(counts == [4, 4, 16])
+    return SystemLimits(physicalBytes: -1, onlineProcessors: 1) { files[$0] }.memoryBytes
   }
 
   @Test func theLowestAncestorCountsInVersion2() {
@@ -56,10 +51,23 @@ struct MemoryBudgetTests {
     #expect(Self.limit("0::/\n", Self.unified, ["/cg/memory.max": "-5 0 many"]) == nil)
   }
 
-  @Test func sizesShrinkInProportionBetweenTwoBounds() {
-    let limits: [Int?] = [nil, 64 << 30, 2 << 30, 1 << 30, 128 << 20, 1]
-    let budgets = limits.map { MemoryBudget(limitBytes: $0) }
-    #expect(budgets.map { $0.scaled(256 << 20) >> 20 } == [256, 256, 256, 128, 16, 8])
-    #expect(budgets.map { $0.capped(1 << 30) >> 20 } == [1024, 1024, 512, 256, 32, 16])
+  @Test func memTotalShowsTheLimitOfAHiddenParent() {
+    let files = ["/proc/meminfo": "MemTotal:         131072 kB\nMemFree: 5 kB\n"]
+    let limits = SystemLimits(physicalBytes: 8 << 30, onlineProcessors: 1) { files[$0] }
+    #expect(limits.memoryBytes == 128 << 20)
+    let machine = SystemLimits(physicalBytes: 8 << 30, onlineProcessors: 1) { _ in nil }
+    #expect(machine.memoryBytes == 8 << 30)
+  }
+
+  @Test func aStatedLimitLowersTheSystemsButDoesNotRaiseIt() {
+    let system = SystemLimits(memoryBytes: 1 << 30)
+    let limits: [Int?] = [0, 128 << 20, 2 << 30, .max].map {
+      MemoryPlan(system, statedBytes: $0).limitBytes
+    }
+    #expect(limits == [1 << 30, 128 << 20, 1 << 30, 1 << 30])
+    #expect(MemoryPlan(system, statedBytes: 128 << 20).processLimitBytes == 128 << 20)
+    #expect(
+      MemoryPlan(system, statedBytes: 128 << 20, isEmbedded: true).processLimitBytes == 1 << 30
+    )
   }
 }
