@@ -1,3 +1,4 @@
+import MartletClient
 import MartletJSON
 import MartletKeyTools
 import MartletProto

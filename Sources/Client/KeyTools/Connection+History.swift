@@ -114,30 +114,11 @@ extension Connection {
   package func origins(
     of changes: [Martletpb.KeyChange]
   ) async throws(ClientError) -> [Martletpb.ChangeOrigin] {
-    var origins: [Martletpb.ChangeOrigin] = []
-    while origins.count < changes.count {
-      var request = Martletpb.DescribeChangesRequest()
-      var bytes = 0
-      for change in changes[origins.count...].prefix(Self.describedMax.count) {
-        bytes += change.key.count
-        guard bytes <= Self.describedMax.bytes || request.changes.isEmpty else { break }
-        request.changes.append(change)
-      }
-      do throws(ClientError) {
-        let response: Martletpb.DescribeChangesResponse =
-          try await call("History/DescribeChanges", request, isRead: true)
-        guard response.origins.count == request.changes.count else { break }
-        origins += response.origins
-      } catch {
-        guard error.isUnimplemented else { throw error }
-        break
-      }
+    do {
+      return try await origins(of: changes, countMax: Self.describedMax.count, keyBytesMax: Self.describedMax.bytes)
+    } catch {
+      guard error.isUnimplemented else { throw error }
+      return Array(repeating: .init(), count: changes.count)
     }
-    return origins + Array(repeating: .init(), count: changes.count - origins.count)
   }
-}
-
-extension ClientError {
-  /// Whether the server does not know the method.
-  package var isUnimplemented: Bool { grpcStatus == Int(RPCCode.unimplemented.rawValue) }
 }

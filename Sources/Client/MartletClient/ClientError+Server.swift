@@ -143,3 +143,8 @@ extension ClientError {
     }
   }
 }
+
+extension ClientError {
+  /// Whether the server does not know the method.
+  package var isUnimplemented: Bool { grpcStatus == Int(RPCCode.unimplemented.rawValue) }
+}

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletClient
 import MartletJSON
 import MartletKeyTools
 import MartletProto

@@ -1,4 +1,3 @@
-package import MartletClient
 package import MartletProto
 
 /// The changes of one key that the store still has.
@@ -30,10 +29,10 @@ package struct KeyChanges: Sendable {
     case limit
   }
 
-  let connection: Connection
+  let connection: any HistoryConnection
   let key: [UInt8]
 
-  package init(connection: Connection, key: [UInt8]) {
+  package init(connection: any HistoryConnection, key: [UInt8]) {
     self.connection = connection
     self.key = key
   }
@@ -51,7 +50,7 @@ package struct KeyChanges: Sendable {
     while true {
       let found: Mvccpb.KeyValue?
       do throws(ClientError) {
-        found = try await connection.range(request).kvs.first
+        found = try await connection.read(request).kvs.first
       } catch {
         guard error.code == .compacted else { throw error }
         return .compaction
@@ -94,32 +93,32 @@ package struct KeyChanges: Sendable {
     before end: Int64 = .max,
     _ body: (Change) async throws -> Void
   ) async throws -> Int64 {
-    let now = try await connection.range(Etcdserverpb.RangeRequest(key: key))
+    let now = try await connection.read(Etcdserverpb.RangeRequest(key: key))
     // A key that does not exist may have been deleted at any revision.
     let last = min(now.kvs.first?.modRevision ?? now.header?.revision ?? 0, end - 1)
-    var told: Int64 = 0
+    var reported: Int64 = 0
     while true {
       let oldest = try await connection.oldestRevision(reading: key)
       do {
         var request = Etcdserverpb.RangeRequest(key: key)
         request.revision = oldest
-        if let pair = try await connection.range(request).kvs.first, pair.modRevision > told,
+        if let pair = try await connection.read(request).kvs.first, pair.modRevision > reported,
           pair.modRevision < end
         {
-          told = pair.modRevision
+          reported = pair.modRevision
           try await body(.put(pair))
         }
         // The read does not show a deletion at the oldest revision.
-        let next: Int64 = max(told + 1, oldest)
+        let next: Int64 = max(reported + 1, oldest)
         if next <= last {
           try await connection.forEachEvent([.key(key)], next...last) { event in
-            told = event.revision
+            reported = event.revision
             try await body(Change(event))
           }
         }
         return oldest
       } catch let error as ClientError where error.code == .compacted {
-        // The store was compacted on the way. What is left goes on behind what has been told.
+        // The store was compacted meanwhile. The list continues with the revisions that are left.
       }
     }
   }
