@@ -101,6 +101,17 @@ public struct HeldLeadership: Sendable {
     try await elections.scope.commit(transaction, holding: leadership.key, on: lease)
   }
 
+  /// As ``KeyValueStore/transact(isolation:attemptsMax:_:)``, but commits only if the leadership is still held, and throws
+  /// `leaseLost` otherwise. That also applies if `body` writes nothing.
+  @discardableResult
+  public nonisolated(nonsending) func transact<Value: Sendable>(
+    isolation: Isolation = .serializable,
+    attemptsMax: Int = 100,
+    _ body: nonisolated(nonsending) (StoreTransaction) async throws -> Value
+  ) async throws -> Value {
+    try await elections.scope.transact(isolation, attemptsMax: attemptsMax, fence: (leadership.key, lease), body)
+  }
+
   /// Publishes a new value to observers; see ``Elections/proclaim(_:as:)``.
   public func proclaim(_ value: some BytesConvertible) async throws(ClientError) {
     try await elections.proclaim(value, as: leadership)

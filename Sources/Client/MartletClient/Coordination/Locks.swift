@@ -70,6 +70,17 @@ public struct HeldLock: Sendable {
   public func commit(_ transaction: Transaction) async throws(ClientError) -> TransactionResult {
     try await scope.commit(transaction, holding: key, on: lease)
   }
+
+  /// As ``KeyValueStore/transact(isolation:attemptsMax:_:)``, but commits only if the lock is still held, and throws
+  /// `leaseLost` otherwise. That also applies if `body` writes nothing.
+  @discardableResult
+  public nonisolated(nonsending) func transact<Value: Sendable>(
+    isolation: Isolation = .serializable,
+    attemptsMax: Int = 100,
+    _ body: nonisolated(nonsending) (StoreTransaction) async throws -> Value
+  ) async throws -> Value {
+    try await scope.transact(isolation, attemptsMax: attemptsMax, fence: (key, lease), body)
+  }
 }
 
 extension Client {
@@ -85,7 +96,7 @@ extension KeyValueStore {
   ///     }
   ///
   /// The lock is a key on a lease: when either is lost, the task of `body` is cancelled, and others may hold the
-  /// lock. This then throws `leaseLost`, even if `body` returns. Only writes through `HeldLock.commit` are safe
+  /// lock. This then throws `leaseLost`, even if `body` returns. Only writes through `HeldLock.commit` and `transact` are safe
   /// in that case.
   ///
   /// `name`: Each waiter has a key below `name/`: keep other keys out of there.

@@ -19,16 +19,33 @@ public final class StoreTransaction: Sendable {
   private struct State {
     /// The revision of all reads; 0 before the first.
     var revision: Int64 = 0
-    /// The revision of the last change of what was read; 0 for keys that are missing.
-    var reads: [[UInt8]: (modRevision: Int64, value: [UInt8]?)] = [:]
+    /// The keys that were read, alone or with a prefix; nil for one that is missing.
+    var reads: [[UInt8]: KeyValue?] = [:]
+    /// The prefixes that were read.
+    var prefixes: Set<[UInt8]> = []
     /// nil deletes.
     var writes: [[UInt8]: [UInt8]?] = [:]
     /// The keys of `writes` that change their lease, with the new one.
     var leases: [[UInt8]: LeaseID?] = [:]
-    /// The keys that had a lease when they were read.
-    var leased: Set<[UInt8]> = []
     /// The keys that the transaction has deleted. A later put may drop their lease and their fields.
     var deleted: Set<[UInt8]> = []
+
+    func hasRead(prefixOf key: [UInt8]) -> Bool { prefixes.contains { key.starts(with: $0) } }
+
+    /// The keys of a prefix that was read, with the writes on top.
+    func content(of prefix: [UInt8]) -> [KeyValue] {
+      var pairs: [[UInt8]: KeyValue] = reads.filter { $0.key.starts(with: prefix) }.compactMapValues { $0 }
+      for (key, value) in writes where key.starts(with: prefix) {
+        pairs[key] = value.map { value in
+          var pair: KeyValue =
+            pairs[key] ?? KeyValue(key: key, value: value, createRevision: 0, modRevision: 0, version: 0)
+          pair.value = value
+          if let lease = leases[key] { pair.leaseID = lease }
+          return pair
+        }
+      }
+      return pairs.values.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+    }
   }
 
   init(_ kv: KV) {
@@ -38,22 +55,55 @@ public final class StoreTransaction: Sendable {
   /// The value of a key; nil when there is none.
   public func get(_ key: some BytesConvertible) async throws(ClientError) -> [UInt8]? {
     let key = key.bytes
-    let (known, revision) = state.withLock { state -> ([UInt8]??, Int64) in
-      if let write = state.writes[key] { return (.some(write), state.revision) }
-      return (state.reads[key].map { $0.value }, state.revision)
+    let known: [UInt8]?? = state.withLock { state in
+      if let write = state.writes[key] { return .some(write) }
+      return state.reads[key].map { $0?.value }
     }
     if let known { return known }
-    let result = try await kv.range(.key(key), RangeOptions(revision: revision))
-    let keyValue = result.keyValues.first
-    let isStale = state.withLock { state -> Bool in
-      if state.revision == 0 { state.revision = result.header.revision }
-      // A concurrent first read has already fixed another revision.
-      if revision == 0, state.revision != result.header.revision { return true }
-      state.reads[key] = (keyValue?.modRevision ?? 0, keyValue?.value)
-      if keyValue?.leaseID != nil { state.leased.insert(key) }
-      return false
+    let pair: KeyValue? = try await read { options async throws(ClientError) in
+      try await kv.range(.key(key), options)
+    }.first
+    state.withLock { $0.reads[key] = .some(pair) }
+    return pair?.value
+  }
+
+  /// The keys that begin with `prefix`, in the order of their bytes. A key that the transaction has written has its new value
+  /// and its old revisions, which are 0 if it is new.
+  ///
+  /// With ``Isolation/serializable``, it is a conflict if any key of the prefix is created, changed or deleted before the
+  /// commit. The commit names each of the keys, so they must fit into one request.
+  public func get(prefix: some BytesConvertible) async throws(ClientError) -> [KeyValue] {
+    let prefix: [UInt8] = prefix.bytes
+    if !state.withLock({ $0.hasRead(prefixOf: prefix) }) {
+      let pairs: [KeyValue] = try await read { options async throws(ClientError) in
+        var all: RangeResult?
+        for try await page in kv.pages(.prefix(prefix), options) {
+          if all == nil { all = page } else { all?.keyValues += page.keyValues }
+        }
+        guard let all else { throw ClientError.malformed("the range has no page") }
+        return all
+      }
+      state.withLock { state in
+        state.prefixes.insert(prefix)
+        for pair in pairs { state.reads[pair.key] = pair }
+      }
     }
-    return isStale ? try await get(key) : keyValue?.value
+    return state.withLock { $0.content(of: prefix) }
+  }
+
+  /// The revision of all reads; 0 before the first.
+  var revision: Int64 { state.withLock { $0.revision } }
+
+  /// Reads at the transaction's revision, which the first read determines.
+  private func read(
+    _ send: (RangeOptions) async throws(ClientError) -> RangeResult
+  ) async throws(ClientError) -> [KeyValue] {
+    let wanted: Int64 = revision
+    let result: RangeResult = try await send(RangeOptions(revision: wanted))
+    state.withLock { if $0.revision == 0 { $0.revision = result.header.revision } }
+    // A concurrent first read may have fixed another revision.
+    let isStale: Bool = wanted == 0 && revision != result.header.revision
+    return isStale ? try await read(send) : result.keyValues
   }
 
   /// The value of a key as text; nil when there is none.
@@ -91,13 +141,15 @@ public final class StoreTransaction: Sendable {
 
   /// The value that was read from the store, unless the transaction has deleted the key since.
   func original(of key: [UInt8]) -> [UInt8]? {
-    state.withLock { $0.deleted.contains(key) ? nil : $0.reads[key]?.value }
+    state.withLock { $0.deleted.contains(key) ? nil : $0.reads[key]??.value }
   }
 
   /// Throws if changing a key that expires would make it permanent.
   func checkLeases() throws(ClientError) {
     let detached: [UInt8]? = state.withLock { state in
-      state.leased.subtracting(state.deleted).first { state.leases[$0] == .some(nil) }
+      state.leases.first { key, lease in
+        lease == nil && state.reads[key]??.leaseID != nil && !state.deleted.contains(key)
+      }?.key
     }
     guard let detached else { return }
     throw .invalid(
@@ -105,88 +157,40 @@ public final class StoreTransaction: Sendable {
     )
   }
 
-  /// The transaction that commits the writes if nothing conflicts with them; nil when nothing was
-  /// written.
-  func commitment(_ isolation: Isolation) -> Transaction? {
+  /// The writes and their conditions; nil when nothing was written.
+  func commitment(_ isolation: Isolation) -> Commitment? {
     state.withLock { state in
       guard !state.writes.isEmpty else { return nil }
-      var conditions: [Condition] = []
+      var commitment = Commitment()
       switch isolation {
       case .serializable:
+        for prefix in state.prefixes {
+          commitment.conditions.append(.modRevision(of: .prefix(prefix), .less, state.revision + 1))
+        }
         for (key, read) in state.reads {
-          conditions.append(.modRevision(of: .key(key), .equal, read.modRevision))
+          if !state.hasRead(prefixOf: key) {
+            commitment.conditions.append(.modRevision(of: .key(key), .equal, read?.modRevision ?? 0))
+          } else if read != nil {
+            commitment.requiredKeys.append(key)
+          }
         }
       case .snapshot:
         guard state.revision > 0 else { break }
         for key in state.writes.keys {
           // A key that is missing has revision 0. One that was read and is missing now was deleted
           // since, which is a change too.
-          if let read = state.reads[key] {
-            conditions.append(.modRevision(of: .key(key), .equal, read.modRevision))
-          } else {
-            conditions.append(.modRevision(of: .key(key), .less, state.revision + 1))
-          }
+          commitment.conditions.append(
+            state.reads[key].map { .modRevision(of: .key(key), .equal, $0?.modRevision ?? 0) }
+              ?? .modRevision(of: .key(key), .less, state.revision + 1)
+          )
         }
       }
-      let operations = state.writes.map { key, value -> Operation in
+      commitment.writes = state.writes.map { key, value -> Operation in
         guard let value else { return Operation.delete(key) }
         guard let lease = state.leases[key] else { return .update(key, value) }
         return .put(key, value, lease: lease)
       }
-      return Transaction().if(conditions).then(operations)
+      return commitment
     }
-  }
-}
-
-extension CallScope {
-  nonisolated(nonsending) func transact<Value: Sendable>(
-    _ isolation: Isolation,
-    attemptsMax: Int,
-    _ body: nonisolated(nonsending) (StoreTransaction) async throws -> Value
-  ) async throws -> Value {
-    guard attemptsMax > 0 else {
-      throw ClientError.invalid("attemptsMax must be at least 1, but is \(attemptsMax)")
-    }
-    let kv = KV(scope: self)
-    var backoff = RetryBackoff(caller.configuration)
-    for attempt in 1...attemptsMax {
-      if attempt > 1 { try await Task.sleep(for: backoff.nextPause()) }
-      let transaction = StoreTransaction(kv)
-      do {
-        let value = try await body(transaction)
-        try transaction.checkLeases()
-        guard let commitment = transaction.commitment(isolation) else { return value }
-        if try await kv.commit(commitment).succeeded { return value }
-      } catch let error as ClientError where error.code == .compacted {
-        // The revision of its reads was compacted, so other clients have written.
-      }
-    }
-    throw ClientError(
-      .conflict,
-      "the transaction conflicted with other writes \(attemptsMax) times",
-      outcome: .notDone
-    )
-  }
-}
-
-extension KeyValueStore {
-  /// Runs `body` on one state of the store, and applies its writes atomically if no other write
-  /// conflicts; otherwise runs it again on a newer state. `body` must have no other effects.
-  ///
-  ///     try await client.transact { store in
-  ///       let balance = Int(try await store.text("balance") ?? "0") ?? 0
-  ///       store.put("balance", "\(balance + 10)")
-  ///     }
-  ///
-  /// Throws what `body` throws, `ClientError` of the calls (an `unknown` outcome of the last step is
-  /// not repeated), `conflict` after `attemptsMax` attempts, and `invalidArgument` when that allows none. Returns the result
-  /// of the last run of `body`. Repeating it after an unknown outcome can apply the change twice.
-  @discardableResult
-  public nonisolated(nonsending) func transact<Value: Sendable>(
-    isolation: Isolation = .serializable,
-    attemptsMax: Int = 100,
-    _ body: nonisolated(nonsending) (StoreTransaction) async throws -> Value
-  ) async throws -> Value {
-    try await kv.scope.transact(isolation, attemptsMax: attemptsMax, body)
   }
 }

@@ -63,6 +63,23 @@ extension StoreTransaction {
     return try key.decode(KeyValue(key: key.name, value: bytes))
   }
 
+  /// The decoded values of a prefix, with the conflicts of ``get(prefix:)``. Values that cannot be decoded are in `invalid`.
+  public func list<Value>(_ prefix: TypedPrefix<Value>) async throws(ClientError) -> TypedSnapshot<Value> {
+    var snapshot = TypedSnapshot(prefix)
+    for pair in try await get(prefix: prefix.name) {
+      snapshot.apply(prefix.change(pair.key, to: pair, at: pair.modRevision), to: pair.key)
+    }
+    snapshot.revision = revision
+    return snapshot
+  }
+
+  /// The entries of ``list(_:)``. Throws `malformedResponse` if a value cannot be decoded.
+  public func entries<Value>(_ prefix: TypedPrefix<Value>) async throws(ClientError) -> [TypedEntry<Value>] {
+    let snapshot: TypedSnapshot<Value> = try await list(prefix)
+    if let invalid = snapshot.invalid.first { throw invalid.error }
+    return snapshot.entries
+  }
+
   /// Sets a key when the transaction commits. Throws `invalidArgument` if the value cannot be encoded, or if the transaction
   /// has read a record with fields that `Value` lacks. To drop such fields, delete the key first.
   public func put<Value>(
