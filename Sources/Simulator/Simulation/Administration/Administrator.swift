@@ -1,19 +1,22 @@
+import MartletAuth
 import MartletBase
 import MartletInternalProto
 import MartletMembership
 import MartletProto
 import MartletReplica
 
-/// Changes the settings, issues and revokes credentials, and rotates the authorities, at random members.
+/// Changes the settings, issues, renews and revokes credentials, and rotates the authorities, at random members.
 final class Administrator {
   static let compactionSetting: String = "auto-compaction-mode"
   static let quotaSetting: String = "quota-backend-bytes"
+  private static let user: String = "root"
+  private static let lifetime: Int64 = 1 << 40
 
   private unowned let simulation: Simulation
-  private var serials: [String] = []
+  private var certificates: [Martletpb.CertificateRecord] = []
   private var tokens: [UInt64] = []
   /// The credentials whose revocation was acknowledged, each with an index at which it was applied.
-  private var revokedSerials: [String: LogIndex] = [:]
+  private var revokedFamilies: [String: LogIndex] = [:]
   private var revokedTokens: [UInt64: LogIndex] = [:]
 
   init(_ simulation: Simulation) {
@@ -42,28 +45,47 @@ final class Administrator {
   // MARK: Credentials
 
   private func changeCredentials(at host: SimulatedHost) async {
+    if host.tables.auth.user(AuthName(Self.user.utf8)) == nil {
+      host.member.proposeOwn(.authUserAdd, Etcdserverpb.AuthUserAddRequest(name: Self.user, options: .init(noPassword: true)))
+    }
     guard var change = nextChange(after: host.tables) else { return }
     change.id = simulation.takeToken()
     change.time = 1
-    let wasRevoked: Bool = revokedSerials[change.actor?.serial ?? ""] != nil
+    let wasRevoked: Bool = revokedFamilies[Self.family(change.actor?.serial ?? "")] != nil
     guard let outcome = await host.commit(change) else { return }
     if outcome == .actorRevoked { simulation.count(.revokedActors) }
     guard outcome == .applied else { return }
     // TLS rejects the certificates of a retired authority, which the table forgets.
-    if wasRevoked,
-      host.tables.credentials.certificates.contains(where: { $0.serial == change.actor?.serial })
-    {
+    if wasRevoked, host.tables.credentials.record(of: change.actor?.serial ?? "") != nil {
       simulation.fail(.credentials, "a revoked certificate has changed the credentials")
     }
-    serials += change.certificates.map(\.serial)
+    certificates += change.certificates
     tokens += change.token.map { [$0.id] } ?? []
     if !change.revokedSerial.isEmpty {
-      revokedSerials[change.revokedSerial] = host.replicaStatus.applied
+      revokedFamilies[Self.family(change.revokedSerial)] = host.replicaStatus.applied
     }
     if change.revokedTokenID != 0 {
       revokedTokens[change.revokedTokenID] = host.replicaStatus.applied
     }
     if change.authorities?.retired.isEmpty == false { simulation.count(.rotatedAuthorities) }
+  }
+
+  private static func family(_ serial: String) -> String { CertificateSerial(serial).family }
+
+  /// The renewal of any certificate that was ever issued. Each is an hour later than the one before, so it needs an entry.
+  private func renewal(after tables: ReplicatedTables) -> Martletpb.CredentialChange? {
+    guard let current = certificates.randomElement(using: &simulation.random) else { return nil }
+    let token: UInt64 = simulation.takeToken()
+    let decision: RenewalDecision = tables.credentials.renewal(
+      of: current,
+      isForced: true,
+      auth: tables.auth,
+      level: tables.featureLevel,
+      now: Int64(token) * 3600,
+      random: token
+    )
+    guard case .issue(_, let change) = decision else { return nil }
+    return change
   }
 
   private func nextChange(after tables: ReplicatedTables) -> Martletpb.CredentialChange? {
@@ -77,19 +99,20 @@ final class Administrator {
       )
       return change
     }
-    let serial: String? = serials.randomElement(using: &simulation.random)
-    change.actor = serials.randomElement(using: &simulation.random).map {
-      .init(user: "root", serial: $0)
+    let serial: String? = certificates.randomElement(using: &simulation.random)?.serial
+    change.actor = certificates.randomElement(using: &simulation.random).map {
+      .init(user: Self.user, serial: $0.serial)
     }
-    switch simulation.random.below(6) {
+    switch simulation.random.below(8) {
     case 0: change.token = .init(id: simulation.takeToken(), expires: .max)
     case 1:
-      let serial: String = "\(simulation.takeToken())"
+      let serial: String = Hex.encode(simulation.takeToken())
       change.certificates = [
-        .init(serial: serial, user: "root", generation: state.active, expires: .max)
+        .init(serial: serial, user: Self.user, generation: state.active, expires: Self.lifetime)
       ]
     case 2: change.revokedSerial = serial ?? ""
     case 3: change.revokedTokenID = tokens.randomElement(using: &simulation.random) ?? 0
+    case 4, 5: return renewal(after: tables)
     default:
       guard tables.credentials.allowsNextStep(tables.members, leavesBehind: false) else {
         return nil
@@ -131,7 +154,7 @@ final class Administrator {
     let isValidAgain: Bool =
       revokedTokens.contains { $0.value <= applied && !tables.credentials.isRevoked(token: $0.key) }
       || tables.credentials.certificates.contains {
-        $0.revoked == 0 && revokedSerials[$0.serial].map { $0 <= applied } == true
+        $0.revoked == 0 && revokedFamilies[Self.family($0.serial)].map { $0 <= applied } == true
       }
     if isValidAgain {
       throw Violation(
