@@ -81,6 +81,7 @@ NOTES = {
     "setting set": "changes a setting of all members, without a restart ([guide](../../Guides/configuration.md#cluster-settings))",
     "setting unset": "returns all members to the default of a setting",
     "certificate list": "lists the client certificates of a managed cluster ([guide](../../Guides/credentials.md))",
+    "certificate renew": "renews the client's own certificate when that is due",
     "certificate revoke": "revokes certificates by serial number, user or file",
     "token list": "lists the join tokens",
     "token revoke": "revokes one join token, or all",

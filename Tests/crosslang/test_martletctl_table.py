@@ -41,6 +41,7 @@ TRIED_IN = {
     "test_status.py": ["status"],
     "settings/test_setting_effects.py": ["setting list", "setting set", "setting unset"],
     "test_limits.py": ["limit set", "limit list", "limit remove"],
+    "credentials/test_own_renewal.py": ["certificate renew"],
     "credentials/test_revocation.py": ["certificate list", "certificate revoke", "token list", "token revoke"],
     "credentials/test_rotation.py": [
         "authority status", "authority certificate", "authority rotate", "authority retire", "authority recovery-key"],

@@ -2,12 +2,20 @@ package import MartletClient
 package import MartletProto
 
 extension Connection: HistoryConnection {
-  package func read(_ request: Etcdserverpb.RangeRequest) async throws(ClientError) -> Etcdserverpb.RangeResponse {
+  package func read(
+    _ request: Etcdserverpb.RangeRequest
+  ) async throws(ClientError) -> Etcdserverpb.RangeResponse {
     try await range(request)
   }
 
-  package func describe(_ changes: [Martletpb.KeyChange]) async throws(ClientError) -> Martletpb.DescribeChangesResponse {
-    try await call("History/DescribeChanges", Martletpb.DescribeChangesRequest(changes: changes), isRead: true)
+  package func describe(
+    _ changes: [Martletpb.KeyChange]
+  ) async throws(ClientError) -> Martletpb.DescribeChangesResponse {
+    try await call(
+      "History/DescribeChanges",
+      Martletpb.DescribeChangesRequest(changes: changes),
+      isRead: true
+    )
   }
 
   package func watch(_ ranges: [KeyRange], _ options: WatchOptions) async throws -> [Watch] {

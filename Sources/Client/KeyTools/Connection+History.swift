@@ -115,7 +115,11 @@ extension Connection {
     of changes: [Martletpb.KeyChange]
   ) async throws(ClientError) -> [Martletpb.ChangeOrigin] {
     do {
-      return try await origins(of: changes, countMax: Self.describedMax.count, keyBytesMax: Self.describedMax.bytes)
+      return try await origins(
+        of: changes,
+        countMax: Self.describedMax.count,
+        keyBytesMax: Self.describedMax.bytes
+      )
     } catch {
       guard error.isUnimplemented else { throw error }
       return Array(repeating: .init(), count: changes.count)

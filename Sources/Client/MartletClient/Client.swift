@@ -22,6 +22,7 @@ public final class Client: Sendable {
   /// Makes a client; nothing is sent yet. Throws `ClientError` with code `invalidArgument` for an
   /// endpoint or a TLS file that cannot be used.
   public init(_ configuration: ClientConfiguration) throws(ClientError) {
+    if configuration.tls?.renewsCertificate == true { _ = try RenewedFiles(configuration.tls) }
     let caller = try CallExecutor(configuration)
     var tasks: [Task<Void, Never>] = []
     if let interval = configuration.memberSyncInterval {
@@ -29,6 +30,9 @@ public final class Client: Sendable {
     }
     if let follower = CertificateFollower(caller) {
       tasks.append(Background.task { await follower.run() })
+    }
+    if configuration.tls?.renewsCertificate == true {
+      tasks.append(Background.task { await RenewalTimer(caller: caller).run() })
     }
     self.caller = caller
     backgroundTasks = tasks

@@ -110,6 +110,9 @@ public struct ClientConfiguration: Sendable {
     public var serverName: String?
     /// Accepts any server certificate, which lets a man in the middle read and change all traffic.
     public var skipsVerification = false
+    /// Whether the client keeps its certificate valid in a managed Martlet cluster, by calling
+    /// ``ClusterCredentials/renewCertificate(force:)`` at its start and then regularly. It logs failures.
+    public var renewsCertificate = false
 
     /// See the properties of `ClientTLSSettings` with these names.
     package var authorities = ""
@@ -118,6 +121,9 @@ public struct ClientConfiguration: Sendable {
     /// A file that contains PEM texts, and the function that reads them from it.
     package var inlineFile:
       (path: String, read: @Sendable (inout ClientTLSSettings) throws(TLSError) -> Void)?
+    /// The places of those texts in that file.
+    package var inlineCertificate: PEMStorage?
+    package var inlineAuthorities: PEMStorage?
 
     /// The names of these settings in error messages.
     package var names = Names()
@@ -150,6 +156,7 @@ public struct ClientConfiguration: Sendable {
         "authoritiesFile": authoritiesFile as Any, "certificateFile": certificateFile as Any,
         "keyFile": keyFile as Any, "configurationFile": inlineFile?.path as Any,
         "serverName": serverName as Any, "skipsVerification": skipsVerification,
+        "renewsCertificate": renewsCertificate,
       ]
       return Mirror(self, children: children, displayStyle: .struct)
     }

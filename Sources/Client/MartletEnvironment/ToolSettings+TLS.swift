@@ -59,6 +59,12 @@ extension ToolSettings {
         try AdminConfig.reload(reloaded, from: file, into: &settings)
       }
       tls.inlineFile = (file, read)
+      if reloaded.contains("cert") {
+        tls.inlineCertificate = AdminConfig.storage(of: "cert", in: file)
+      }
+      if reloaded.contains("cacert") {
+        tls.inlineAuthorities = AdminConfig.storage(of: "cacert", in: file)
+      }
     }
     return tls
   }

@@ -30,6 +30,20 @@ struct GuideSamples {
     return client
   }
 
+  static func renewing(_ endpoints: [String], _ directory: String) throws -> Client {
+    // begin
+    var configuration = ClientConfiguration(endpoints: endpoints)
+    configuration.tls = ClientConfiguration.TLS(
+      authoritiesFile: "\(directory)/ca.pem",
+      certificateFile: "\(directory)/app.pem",
+      keyFile: "\(directory)/app-key.pem"
+    )
+    configuration.tls?.renewsCertificate = true
+    let client = try Client(configuration)
+    // end
+    return client
+  }
+
   static func embedded(_ temporaryDirectory: String) async throws {
     // begin
     var configuration = ServerConfiguration()
@@ -147,6 +161,41 @@ struct GuideSamples {
     try await client.withLeadership(of: "shop", value: "this machine", ttl: .seconds(10)) {
       leadership in
       print("leading, token \(leadership.fencingToken > 0 ? "present" : "missing")")
+    }
+    // end
+  }
+
+  func scheduler() async throws {
+    // begin
+    let waiting = TypedPrefix<String>("waiting/", coder: .text)
+    let running = TypedPrefix<String>("running/", coder: .text)
+    try await client.put(waiting["7"], "report")
+
+    try await client.withLeadership(of: "scheduler", value: "host-1") { leader in
+      // Starts the first job, unless ten are running.
+      let started: String? = try await leader.transact { store in
+        guard try await store.list(running).count < 10,
+          let job = try await store.entries(waiting).first
+        else { return nil }
+        store.delete(waiting[job.name])
+        try store.put(running[job.name], job.value)
+        return job.name
+      }
+      print("started \(started ?? "nothing")")
+    }
+    // end
+  }
+
+  func versions() async throws {
+    // begin
+    try await client.put("mode", "fast")
+    try await client.delete("mode")
+    try await client.put("mode", "safe")
+
+    for version in try await client.history.versions(of: "mode", limit: 10) {
+      let time = version.origin?.time.formatted(.iso8601) ?? "unknown"
+      let author = version.origin?.author ?? "unknown"
+      print("\(version.keyValue?.text ?? "deleted") at \(time) by \(author)")
     }
     // end
   }

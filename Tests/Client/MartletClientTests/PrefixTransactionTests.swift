@@ -40,7 +40,9 @@ struct PrefixTransactionTests {
           let present: Int64 = try await app.count(.prefix("p/"))
           #expect(try await app.get("seen")?.text == "\(present)")
           #expect(try await app.get(prefix: "runs/").map(\.keyText) == ["runs/\(runs)"])
-          try await app.commit(Transaction().then(.delete(.prefix("runs/")), .delete("p/new"), .put(victim, "v")))
+          try await app.commit(
+            Transaction().then(.delete(.prefix("runs/")), .delete("p/new"), .put(victim, "v"))
+          )
         }
       }
     }
@@ -52,7 +54,9 @@ struct PrefixTransactionTests {
         for worker in 0..<8 {
           group.addTask {
             try await client.transact { store in
-              if try await store.get(prefix: "slots/").count < 3 { store.put("slots/\(worker)", "") }
+              if try await store.get(prefix: "slots/").count < 3 {
+                store.put("slots/\(worker)", "")
+              }
             }
           }
         }
@@ -75,7 +79,9 @@ struct PrefixTransactionTests {
         #expect(try await store.list(numbers).values == [2, 1, 4])
       }
       #expect(try await client.list(numbers).values == [2, 1, 4])
-      #expect(try await client.transact { try await $0.list(numbers) }.invalid.map(\.name) == ["late"])
+      #expect(
+        try await client.transact { try await $0.list(numbers) }.invalid.map(\.name) == ["late"]
+      )
       await expectFailure(.malformedResponse) {
         _ = try await client.transact { try await $0.entries(numbers) }
       }

@@ -16,7 +16,10 @@ struct VersionTests {
       var revisions: [Int64] = []
       for text in ["1", "2", nil, "3", "4"] {
         try await client.put("k", "outside")
-        let header = if let text { try await app.put("k", text).header } else { try await app.delete("k").header }
+        let header =
+          if let text { try await app.put("k", text).header } else {
+            try await app.delete("k").header
+          }
         revisions.append(header.revision)
       }
       let all: [StoreHistory.Version] = try await app.history.versions(of: "k")

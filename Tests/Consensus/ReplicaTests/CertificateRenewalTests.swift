@@ -19,7 +19,9 @@ struct CertificateRenewalTests {
 
     init() throws {
       try addUser()
-      replace(.init(lineage: "g1", epoch: 1, generations: [.init(number: 1, name: "g1")], active: 1))
+      replace(
+        .init(lineage: "g1", epoch: 1, generations: [.init(number: 1, name: "g1")], active: 1)
+      )
     }
 
     var state: Martletpb.AuthorityState { table.authorities ?? .init() }
@@ -66,11 +68,20 @@ struct CertificateRenewalTests {
       count += 1
       var presented: Record = current
       presented.isDiscovered = true
-      return table.renewal(of: presented, isForced: isForced, auth: auth, level: level, now: now, random: count)
+      return table.renewal(
+        of: presented,
+        isForced: isForced,
+        auth: auth,
+        level: level,
+        now: now,
+        random: count
+      )
     }
 
     mutating func renew(_ current: Record, isForced: Bool = true) -> Record? {
-      guard case .issue(let successor, let change) = decide(current, isForced: isForced) else { return nil }
+      guard case .issue(let successor, let change) = decide(current, isForced: isForced) else {
+        return nil
+      }
       return change.map { apply($0) } ?? .applied == .applied ? successor : nil
     }
 

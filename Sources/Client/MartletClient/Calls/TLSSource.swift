@@ -10,6 +10,7 @@ final class TLSSource: Sendable {
   /// The tasks that wait for the reload in progress, and when they stop waiting; nil without a reload.
   private let reload = Mutex<(waiters: [OneShot<Void>], end: ContinuousClock.Instant)?>(nil)
   private let logger: Logger
+  private let renewals = DispatchQueue(label: "martlet-files")
 
   private static let patience: Duration = .milliseconds(500)
 
@@ -41,6 +42,28 @@ final class TLSSource: Sendable {
       return current.end - now
     }
     await done.wait(atMost: min(rest, time.map { $0 / 2 } ?? rest))
+  }
+
+  /// Runs `body` on another thread, because a file system may hang. After a timeout or a cancellation, it may still run.
+  func withFiles<Value: Sendable>(
+    within time: Duration?,
+    _ body: @escaping @Sendable () throws(TLSError) -> Value
+  ) async throws(ClientError) -> Value {
+    let outcome = Observed<Result<Value, TLSError>?>(nil)
+    let done = OneShot<Void>()
+    renewals.async {
+      let result = Result(catching: body)
+      outcome.update { $0 = result }
+      done.give()
+    }
+    await done.wait(atMost: time)
+    switch outcome.read({ $0 }) {
+    case .success(let value): return value
+    case .failure(let error): throw ClientError(.other, error.description, outcome: .refused)
+    case nil where Task.isCancelled: throw .canceled(.unknown)
+    case nil:
+      throw ClientError(.deadlineExceeded, "the client's files do not respond", outcome: .unknown)
+    }
   }
 
   private func reloadFiles() {

@@ -29,7 +29,8 @@ extension CallScope {
         // The revision of its reads was compacted, so other clients have written.
       } catch {
         // A loss cancels the holder's task.
-        let isCancellation: Bool = error is CancellationError || (error as? ClientError)?.code == .canceled
+        let isCancellation: Bool =
+          error is CancellationError || (error as? ClientError)?.code == .canceled
         guard let lease = fence?.lease, lease.isLost, isCancellation else { throw error }
         throw lease.loss.with((error as? ClientError)?.outcome ?? .notDone)
       }

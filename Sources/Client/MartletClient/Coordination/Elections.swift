@@ -109,7 +109,12 @@ public struct HeldLeadership: Sendable {
     attemptsMax: Int = 100,
     _ body: nonisolated(nonsending) (StoreTransaction) async throws -> Value
   ) async throws -> Value {
-    try await elections.scope.transact(isolation, attemptsMax: attemptsMax, fence: (leadership.key, lease), body)
+    try await elections.scope.transact(
+      isolation,
+      attemptsMax: attemptsMax,
+      fence: (leadership.key, lease),
+      body
+    )
   }
 
   /// Publishes a new value to observers; see ``Elections/proclaim(_:as:)``.

@@ -34,11 +34,13 @@ public final class StoreTransaction: Sendable {
 
     /// The keys of a prefix that was read, with the writes on top.
     func content(of prefix: [UInt8]) -> [KeyValue] {
-      var pairs: [[UInt8]: KeyValue] = reads.filter { $0.key.starts(with: prefix) }.compactMapValues { $0 }
+      var pairs: [[UInt8]: KeyValue] = reads.filter { $0.key.starts(with: prefix) }.compactMapValues
+      { $0 }
       for (key, value) in writes where key.starts(with: prefix) {
         pairs[key] = value.map { value in
           var pair: KeyValue =
-            pairs[key] ?? KeyValue(key: key, value: value, createRevision: 0, modRevision: 0, version: 0)
+            pairs[key]
+            ?? KeyValue(key: key, value: value, createRevision: 0, modRevision: 0, version: 0)
           pair.value = value
           if let lease = leases[key] { pair.leaseID = lease }
           return pair
@@ -169,7 +171,9 @@ public final class StoreTransaction: Sendable {
         }
         for (key, read) in state.reads {
           if !state.hasRead(prefixOf: key) {
-            commitment.conditions.append(.modRevision(of: .key(key), .equal, read?.modRevision ?? 0))
+            commitment.conditions.append(
+              .modRevision(of: .key(key), .equal, read?.modRevision ?? 0)
+            )
           } else if read != nil {
             commitment.requiredKeys.append(key)
           }

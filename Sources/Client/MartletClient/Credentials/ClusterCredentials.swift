@@ -9,7 +9,7 @@ public import Foundation
 
 /// The client certificates, join tokens and certificate authorities of a cluster that was created by `martlet init`.
 ///
-/// Every call requires the root role. A cluster that was started with etcd's flags rejects them with the gRPC status 9
+/// Every call but ``renewCertificate(force:)`` requires the root role. A cluster that was started with etcd's flags rejects them with the gRPC status 9
 /// (failed precondition), and etcd with 12 (unimplemented); the error's code is `other`. Calls also throw the common
 /// errors of ``ClientError``, and are idempotent unless they say otherwise.
 public struct ClusterCredentials: Sendable {

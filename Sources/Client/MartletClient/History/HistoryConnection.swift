@@ -5,8 +5,12 @@ package protocol HistoryConnection: Sendable {
   /// The time after which a silent watch is probed.
   var timeout: Duration { get }
 
-  func read(_ request: Etcdserverpb.RangeRequest) async throws(ClientError) -> Etcdserverpb.RangeResponse
-  func describe(_ changes: [Martletpb.KeyChange]) async throws(ClientError) -> Martletpb.DescribeChangesResponse
+  func read(
+    _ request: Etcdserverpb.RangeRequest
+  ) async throws(ClientError) -> Etcdserverpb.RangeResponse
+  func describe(
+    _ changes: [Martletpb.KeyChange]
+  ) async throws(ClientError) -> Martletpb.DescribeChangesResponse
   /// One watch for each range.
   func watch(_ ranges: [KeyRange], _ options: WatchOptions) async throws -> [Watch]
 }

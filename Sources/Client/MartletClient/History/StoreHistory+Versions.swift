@@ -24,7 +24,8 @@ extension StoreHistory {
       return Version(revision: change.revision, keyValue: KeyValue(pair, scope))
     }
     do {
-      for (index, origin) in try await origins(of: versions.map { (key, $0.revision) }).enumerated() {
+      for (index, origin) in try await origins(of: versions.map { (key, $0.revision) }).enumerated()
+      {
         versions[index].origin = origin
       }
     } catch {
@@ -33,7 +34,8 @@ extension StoreHistory {
     return versions
   }
 
-  private func changes(of key: [UInt8], limit: Int) async throws(ClientError) -> [KeyChanges.Change] {
+  private func changes(of key: [UInt8], limit: Int) async throws(ClientError) -> [KeyChanges.Change]
+  {
     var patient: CallScope = scope
     // The many reads would otherwise exceed a user's rate limit halfway, again and again.
     patient.retriesOverRate = true

@@ -81,7 +81,11 @@ public struct StoreHistory: Sendable {
     )
     return origins.map { wire -> Origin? in
       guard let time = WireValues.optionalDate(milliseconds: wire.time) else { return nil }
-      return Origin(time: time, author: WireValues.optional(wire.author.text), isExpiry: wire.isExpiry)
+      return Origin(
+        time: time,
+        author: WireValues.optional(wire.author.text),
+        isExpiry: wire.isExpiry
+      )
     }
   }
 

@@ -13,13 +13,20 @@ struct UnprefixedHistory: HistoryConnection {
   /// Half of the deadline, so that a probe's result arrives before it.
   var timeout: Duration { (scope.deadline ?? .seconds(10)) / 2 }
 
-  func read(_ request: Etcdserverpb.RangeRequest) async throws(ClientError) -> Etcdserverpb.RangeResponse {
+  func read(
+    _ request: Etcdserverpb.RangeRequest
+  ) async throws(ClientError) -> Etcdserverpb.RangeResponse {
     try await KV(scope: scope).send(request)
   }
 
-  func describe(_ changes: [Martletpb.KeyChange]) async throws(ClientError) -> Martletpb.DescribeChangesResponse {
+  func describe(
+    _ changes: [Martletpb.KeyChange]
+  ) async throws(ClientError) -> Martletpb.DescribeChangesResponse {
     try await scope.call("History/DescribeChanges", .read) { attempt async throws(RPCError) in
-      try await HistoryClient(attempt.client).describeChanges(.init(changes: changes), options: attempt.options)
+      try await HistoryClient(attempt.client).describeChanges(
+        .init(changes: changes),
+        options: attempt.options
+      )
     }
   }
 

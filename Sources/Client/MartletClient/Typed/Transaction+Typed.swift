@@ -64,7 +64,9 @@ extension StoreTransaction {
   }
 
   /// The decoded values of a prefix, with the conflicts of ``get(prefix:)``. Values that cannot be decoded are in `invalid`.
-  public func list<Value>(_ prefix: TypedPrefix<Value>) async throws(ClientError) -> TypedSnapshot<Value> {
+  public func list<Value>(
+    _ prefix: TypedPrefix<Value>
+  ) async throws(ClientError) -> TypedSnapshot<Value> {
     var snapshot = TypedSnapshot(prefix)
     for pair in try await get(prefix: prefix.name) {
       snapshot.apply(prefix.change(pair.key, to: pair, at: pair.modRevision), to: pair.key)
@@ -74,7 +76,9 @@ extension StoreTransaction {
   }
 
   /// The entries of ``list(_:)``. Throws `malformedResponse` if a value cannot be decoded.
-  public func entries<Value>(_ prefix: TypedPrefix<Value>) async throws(ClientError) -> [TypedEntry<Value>] {
+  public func entries<Value>(
+    _ prefix: TypedPrefix<Value>
+  ) async throws(ClientError) -> [TypedEntry<Value>] {
     let snapshot: TypedSnapshot<Value> = try await list(prefix)
     if let invalid = snapshot.invalid.first { throw invalid.error }
     return snapshot.entries

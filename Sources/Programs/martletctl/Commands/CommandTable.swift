@@ -18,7 +18,8 @@ enum CommandTable {
     + ScrubCommand.all + StatusCommand.all + BundleCommand.all + UndoCommand.all
     + StandbyCommands.all
     + LimitCommands.all + SettingCommands.all
-    + RevocationCommands.all + AuthorityCommands.all + DowngradeCommands.all + [options]
+    + RevocationCommands.all + RenewalCommand.all + AuthorityCommands.all + DowngradeCommands.all
+    + [options]
 
   private static let options = Command(
     path: ["options"],

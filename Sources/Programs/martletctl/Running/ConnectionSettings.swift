@@ -129,6 +129,10 @@ struct ConnectionSettings {
       settings throws(TLSError) in try AdminConfig.reload(flags, from: file, into: &settings)
     }
     tls.inlineFile = (file, read)
+    if flags.contains("cert") { tls.inlineCertificate = AdminConfig.storage(of: "cert", in: file) }
+    if flags.contains("cacert") {
+      tls.inlineAuthorities = AdminConfig.storage(of: "cacert", in: file)
+    }
   }
 
   /// Only the original of the administrator's file is renewed, so the owner of a copy needs notice.

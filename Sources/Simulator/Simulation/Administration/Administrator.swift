@@ -46,7 +46,10 @@ final class Administrator {
 
   private func changeCredentials(at host: SimulatedHost) async {
     if host.tables.auth.user(AuthName(Self.user.utf8)) == nil {
-      host.member.proposeOwn(.authUserAdd, Etcdserverpb.AuthUserAddRequest(name: Self.user, options: .init(noPassword: true)))
+      host.member.proposeOwn(
+        .authUserAdd,
+        Etcdserverpb.AuthUserAddRequest(name: Self.user, options: .init(noPassword: true))
+      )
     }
     guard var change = nextChange(after: host.tables) else { return }
     change.id = simulation.takeToken()

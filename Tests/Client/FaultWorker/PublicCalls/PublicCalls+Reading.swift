@@ -46,6 +46,17 @@ extension PublicCalls {
     await call("StoreTransaction.get", .quorum) {
       try expect(await client.transact { try await $0.get(data["a"]) } == 1)
     }
+    await call("StoreTransaction.get StoreTransaction.list StoreTransaction.entries", .quorum) {
+      try expect(await client.transact { try await $0.get(prefix: data.name) }.count == 1)
+      try expect(await client.transact { try await $0.list(data) }["a"] == 1)
+      try expect(await client.transact { try await $0.entries(data) }.count == 1)
+    }
+    await call("StoreHistory.versions", .quorum) {
+      try expect(await client.history.versions(of: key).last?.origin?.author == "root")
+    }
+    await call("ClusterCredentials.renewCertificate", .quorum) {
+      try expect(await !client.credentials.renewCertificate().isRenewed)
+    }
     await call("StoreTransaction.text", .quorum) {
       try expect(await client.transact { try await $0.text(key) } == "1")
     }

@@ -73,6 +73,12 @@ extension PublicCalls {
         try await leadership.proclaim("new")
       }
     }
+    await call("HeldLock.transact HeldLeadership.transact", .write) {
+      try await client.withLock("app/lock") { try await $0.transact { $0.put("app/held", "") } }
+      try await client.withLeadership(of: "app/led", value: "") {
+        try await $0.transact { $0.delete("app/held") }
+      }
+    }
     await call("KeyValueStore.candidacy Candidacy.run", .write) {
       let candidacy = client.candidacy(for: "app/service", value: "") { _ in
         try await Task.sleep(for: .seconds(60))

@@ -16,6 +16,7 @@ enum CertificateCommand {
     summary: "Issue a client certificate for a user",
     flags: [
       Flag("force", .bool, "", "Overwrite existing files"),
+      Flag("no-renewal", .bool, "", "Do not let its holder renew the certificate"),
       Flag(
         "output-config",
         .string,
@@ -65,9 +66,13 @@ enum CertificateCommand {
     let request = Martletpb.IssueCertificateRequest(
       user: user,
       publicKey: key.publicKey,
-      ttl: seconds
+      ttl: seconds,
+      forbidsRenewal: flags.bool("no-renewal")
     )
     let response = try await issue(request, invocation)
+    guard !request.forbidsRenewal || !CertificateSerial(response.serial).isRenewable else {
+      throw Failure(.error, "--no-renewal needs Martlet 0.8.0 or later on all members")
+    }
     guard config.isEmpty else {
       return try await writeConfig(to: config, response, key: key.privateKey, invocation)
     }
