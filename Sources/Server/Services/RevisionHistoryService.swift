@@ -61,10 +61,14 @@ final class RevisionHistoryService: HistoryService {
     let current = shared.store.currentRevision.rawValue
     let canCatchUp = !shared.status.isLearner && shared.status.role.canConfirmReads
     let mustCatchUp = canCatchUp && changes.contains { $0.revision > current }
-    Self.respond(to: call, on: loop, isLinearizable: mustCatchUp, slot) { () throws(RPCStatus) in
-      let response = try Self.describe(changes, in: shared)
-      if shared.auth.hasOutdated(stamp) { throw RPCStatus(RequestError.oldAuthRevision) }
-      return response
+    let isPermitted: @Sendable (ServerCall) -> Bool = { [responder = loop.responder] call in
+      responder.isStillPermitted(call, since: stamp) { access in
+        changes.allSatisfy { $0.key.withUnsafeBytes { access.permitsReading($0) } }
+      }
+    }
+    Self.respond(to: call, on: loop, isLinearizable: mustCatchUp, slot, if: isPermitted) {
+      () throws(RPCStatus) in
+      try Self.describe(changes, in: shared)
     }
   }
 
@@ -130,6 +134,7 @@ final class RevisionHistoryService: HistoryService {
     on loop: RequestLoop,
     isLinearizable: Bool,
     _ slot: Slot,
+    if isPermitted: @escaping @Sendable (ServerCall) -> Bool = { _ in true },
     _ read: @escaping @Sendable () throws(RPCStatus) -> Response
   ) {
     let id = call.id
@@ -137,7 +142,11 @@ final class RevisionHistoryService: HistoryService {
       let isSubmitted = loop.shared.readers.submitShort { _ in
         defer { withExtendedLifetime(slot) {} }
         do throws(RPCStatus) {
-          loop.calls.respond(id, try read())
+          let response: Response = try read()
+          loop.calls.withCall(id) { call in
+            guard isPermitted(call) else { return call.finish(RPCStatus(.oldAuthRevision)) }
+            call.respond(with: response)
+          }
         } catch {
           loop.calls.finishCall(id, error)
         }

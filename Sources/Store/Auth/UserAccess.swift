@@ -67,6 +67,15 @@ package struct UserAccess: Sendable {
       && permits(request.success, leaseKeys) && permits(request.failure, leaseKeys)
   }
 
+  /// For a txn that writes nothing.
+  package func permitsReading(_ request: Etcdserverpb.TxnRequest.View) -> Bool {
+    permits(request) { _, _ in false }
+  }
+
+  package func readsTheSameKeys(as other: UserAccess) -> Bool {
+    isRoot == other.isRoot && reading == other.reading
+  }
+
   private func permits(
     _ operations: RepeatedView<Etcdserverpb.RequestOp.View>,
     _ leaseKeys: LeaseKeys

@@ -2,6 +2,7 @@ import MartletAuth
 import MartletBase
 import MartletMVCC
 import MartletProto
+import MartletRaft
 import MartletReplica
 import Testing
 
@@ -105,7 +106,8 @@ struct AuthApplyTests {
       Entry(
         operation: .put,
         request: Self.put("a"),
-        proposer: Proposer(username: "u", authRevision: Self.revision - 1)
+        // Before the user was added, so this is an earlier user of that name.
+        proposer: Proposer(username: "u", authRevision: 3)
       ),
       Entry(
         operation: .put,
@@ -127,10 +129,40 @@ struct AuthApplyTests {
     #expect(
       member.answers.dropFirst(before).map(\.error) == [
         nil, .permissionDenied, .userEmpty, .oldAuthRevision, .permissionDenied,
-        .permissionDenied, nil, .oldAuthRevision, .permissionDenied,
+        .permissionDenied, nil, .permissionDenied, .permissionDenied,
       ]
     )
     #expect(member.store.currentRevision == Revision(2))
+  }
+
+  @Test(arguments: [FeatureLevel.provenance, .teams])
+  func aWriteInFlightSurvivesTheChangeOfAnotherUserFromItsLevelOn(level: FeatureLevel) throws {
+    let root = Proposer(username: "root", authRevision: Self.revision)
+    let addition = Etcdserverpb.AuthRoleAddRequest(name: "other").encoded()
+    let entries: [Entry] =
+      Self.setUp + [
+        Entry(operation: .authRoleAdd, request: addition, proposer: root),
+        Entry(
+          operation: .put,
+          request: Self.put("a"),
+          proposer: Proposer(username: "u", authRevision: Self.revision)
+        ),
+      ]
+    let payloads: [SharedBytes] = entries.map { entry in
+      var batch = ProposalBatch(epoch: 1)
+      entry.request.withUnsafeBytes {
+        let handle = RequestHandle(loop: 0, call: 1)
+        batch.append(entry.operation, handle: handle, request: $0, proposer: entry.proposer)
+      }
+      return ProposalBatch.requests(in: batch.take())[0]
+    }
+    let log = ([level.requirement.entry] + payloads).enumerated().map {
+      MartletRaft.Entry(term: Term(1), index: LogIndex(UInt64($0 + 1)), payload: .normal($1))
+    }
+    let member = try DirectMember(log: log)
+    member.lead()
+    #expect(member.machine.auth.revision == Self.revision + 1)
+    #expect(member.store.currentRevision == Revision(level == .teams ? 2 : 1))
   }
 
   @Test func whatAMemberProposesItselfNeedsNoUser() throws {

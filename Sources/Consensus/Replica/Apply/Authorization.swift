@@ -10,12 +10,15 @@ extension AccessChecker {
   /// checked against the request's keys.
   mutating func authorize(
     _ operation: ReplicatedOperation,
-    _ request: InternalRequest
+    _ request: InternalRequest,
+    at level: FeatureLevel
   ) throws(AuthError) -> UserAccess? {
     let caller = AuthInfo(name: AuthName(request.username), revision: request.authRevision)
     switch operation {
     case .put, .deleteRange, .txn, .leaseRevoke:
-      let user = try access(of: caller)
+      // The permissions as of this entry decide. At lower levels, any change of a user or role since the proposal rejects it.
+      let user: UserAccess =
+        level >= .teams ? try managementAccess(of: caller) : try access(of: caller)
       return user.isRoot ? nil : user
     case .compaction, .leaseGrant, .leaseCheckpoint:
       // A checkpoint results from a renewal, which any user may request.

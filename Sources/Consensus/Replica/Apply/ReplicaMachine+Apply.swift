@@ -143,7 +143,8 @@ extension ReplicaMachine {
   ) throws(RequestError) {
     guard tables.auth.isEnabled, !request.isFromMember else { return }
     do throws(AuthError) {
-      guard let user = try publisher.access.authorize(operation, request) else { return }
+      guard let user = try publisher.access.authorize(operation, request, at: tables.featureLevel)
+      else { return }
       guard user.permits(operation, request, context, leases: leases, store: store) else {
         throw .permissionDenied
       }

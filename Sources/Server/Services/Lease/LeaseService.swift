@@ -165,7 +165,8 @@ final class LeaseKeepingService: LeaseService, @unchecked Sendable {
   ) {
     if isLong { return loop.responder.answerFromPool(request, call, since: stamp) }
     let shared = loop.shared
-    loop.responder.answer(call, since: stamp) { (reply: inout ByteWriter) throws(StoreError) in
+    loop.responder.answer(call, since: stamp, permits: request.isPermitted(to:)) {
+      (reply: inout ByteWriter) throws(StoreError) in
       request.answer(from: shared, into: &reply)
     }
   }

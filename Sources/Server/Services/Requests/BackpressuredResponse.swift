@@ -59,14 +59,16 @@ final class BackpressuredResponse: @unchecked Sendable {
     case parts
   }
 
+  /// A read, and the state of users and roles that admitted it.
+  typealias Admission = (request: ReadRequest, stamp: PublishedAuth.Stamp)
+
   private let responder: Responder
   private let call: CallID
   private let framing: Framing
   private let source: any ResponseSource
   private let cancellation: CancellationFlag
-  /// The state of users and roles that admitted the call. It must still be current when the first piece is
-  /// made, which pins the revision.
-  private var stamp: PublishedAuth.Stamp?
+  /// The read must still be permitted after the first piece is made, which pins the revision. Nil from then on.
+  private var admission: Admission?
   /// False for the response to a change that is done.
   private var mayBeRejected: Bool = true
   private var stall: Scheduled<Void>?
@@ -84,26 +86,25 @@ final class BackpressuredResponse: @unchecked Sendable {
     responder: Responder,
     call: CallID,
     framing: Framing,
-    stamp: PublishedAuth.Stamp?,
+    admission: Admission?,
     source: any ResponseSource
   ) {
     self.responder = responder
-    self.stamp = stamp
+    self.admission = admission
     self.call = call
     self.framing = framing
     self.source = source
     cancellation = responder.cancellationFlag(of: call)
   }
 
-  /// Starts a response that ends the call. Must be called on the event loop. With a stamp, users
-  /// and roles must still be those that admitted the call when the first piece is made.
+  /// Starts a response that ends the call. Must be called on the event loop.
   /// `requestBytes` is what `source` holds in memory until then. A call that `isDone`, because it
   /// has changed something already, is never rejected.
   static func start(
     _ responder: Responder,
     _ id: CallID,
     _ framing: Framing = .messages,
-    since stamp: PublishedAuth.Stamp? = nil,
+    admission: Admission? = nil,
     requestBytes: Int = 0,
     isDone: Bool = false,
     from source: any ResponseSource
@@ -113,7 +114,7 @@ final class BackpressuredResponse: @unchecked Sendable {
       responder: responder,
       call: id,
       framing: framing,
-      stamp: stamp,
+      admission: admission,
       source: source
     )
     stream.mayBeRejected = !isDone
@@ -131,17 +132,12 @@ final class BackpressuredResponse: @unchecked Sendable {
 
   private func makePiece() {
     responder.eventLoop.assertInEventLoop()
-    let stamp = stamp
-    self.stamp = nil
     let submitted = responder.shared.readers.submitShort(waitsForDisk: source.waitsForDisk) {
       [self] reader in
       if cancellation.isSet { return }
       var piece = ByteWriter(capacity: pieceCapacity)
       var length: Int?
-      var step = source.next(reader: reader, into: &piece) { length = $0 }
-      if let stamp, responder.shared.auth.hasOutdated(stamp) {
-        step = .failed(RPCStatus(.oldAuthRevision))
-      }
+      let step = source.next(reader: reader, into: &piece) { length = $0 }
       var owner: (any AnyObject & Sendable)? = turn
       if case .messages = framing {
         pieceCapacity = piece.count + Self.pieceCapacityMargin
@@ -150,8 +146,7 @@ final class BackpressuredResponse: @unchecked Sendable {
       }
       let bytes = SharedBytes(piece.takeBlock(nextCapacity: 0, owner: owner))
       let announced = length
-      let outcome = step
-      responder.calls.withCall(call) { self.send(bytes, announced, outcome, $0) }
+      responder.calls.withCall(call) { self.send(bytes, announced, step, $0) }
     }
     if !submitted {
       responder.calls.withCall(call) { self.finish($0, RPCStatus(.serverStopped)) }
@@ -162,6 +157,11 @@ final class BackpressuredResponse: @unchecked Sendable {
 
   private func send(_ piece: SharedBytes, _ length: Int?, _ step: Step, _ call: ServerCall) {
     responder.eventLoop.assertInEventLoop()
+    if let (request, stamp) = admission.take(),
+      !responder.isStillPermitted(call, since: stamp, request.isPermitted(to:))
+    {
+      return finish(call, RPCStatus(.oldAuthRevision))
+    }
     if case .failed(let status) = step {
       return source.revocation == nil
         ? finish(call, status) : cutOff(call, status, .retainedTooMuch)

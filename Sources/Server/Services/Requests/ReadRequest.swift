@@ -66,6 +66,25 @@ enum ReadRequest: Sendable {
     }
   }
 
+  /// Whether a user whose permissions may have changed since the admission can still have the response.
+  func isPermitted(to user: UserAccess) -> Bool {
+    if user.isRoot { return true }
+    let arena = Arena()
+    defer { withExtendedLifetime(arena) {} }
+    switch self {
+    case .range(let bytes), .rangeStream(let bytes):
+      return user.permits(Self.decode(bytes, in: arena) as Etcdserverpb.RangeRequest.View)
+    case .txn(let bytes):
+      return user.permitsReading(Self.decode(bytes, in: arena) as Etcdserverpb.TxnRequest.View)
+    case .leaseTimes(let query, _):
+      return !query.withKeys || query.access?.readsTheSameKeys(as: user) == true
+    case .leaseList(let admitted):
+      return admitted?.readsTheSameKeys(as: user) == true
+    case .memberList, .onLoop:
+      return true
+    }
+  }
+
   /// Decodes bytes that were decoded before, when the request came in.
   static func decode<View: MessageView>(_ bytes: SharedBytes, in arena: Arena) -> View {
     do {

@@ -53,7 +53,7 @@ final class RequestLoop: @unchecked Sendable {
     if number == 0 { schedulingProbe = SchedulingProbe(shared.metrics.recent, shared.logger) }
     permissionFeed = PermissionFeed(calls, shared.local)
     limits = LimitInterceptor(limiter, shared)
-    responder = Responder(shared, calls, limits)
+    responder = Responder(shared, calls, callers, limits)
     reads = ReadScheduler(number, responder)
     proposals = ProposalSender(number, callers, responder)
     watchFeed = WatchFeed(

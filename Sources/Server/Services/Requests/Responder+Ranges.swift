@@ -1,3 +1,4 @@
+import MartletAuth
 import MartletBase
 import MartletMVCC
 import MartletMember
@@ -58,7 +59,9 @@ extension Responder {
     guard range.rangeEnd.isEmpty || shared.store.estimateCount(range) <= Self.keysOnLoopMax else {
       return nil
     }
-    return answerIfShort(call, since: stamp) { (reply: inout ByteWriter) throws(StoreError) in
+    func permits(_ user: UserAccess) -> Bool { user.permits(range) }
+    return answerIfShort(call, since: stamp, permits: permits) {
+      (reply: inout ByteWriter) throws(StoreError) in
       try shared.metrics.rangeTimes.measure(shared.store) { () throws(StoreError) in
         try reader.withoutWaiting { () throws(StoreError) in
           try shared.store.range(
@@ -89,7 +92,9 @@ extension Responder {
     pairBytesMax: Int
   ) -> Int? {
     guard shared.store.estimateCount(txn) <= Self.keysOnLoopMax else { return nil }
-    return answerIfShort(call, since: stamp) { (reply: inout ByteWriter) throws(StoreError) in
+    func permits(_ user: UserAccess) -> Bool { user.permitsReading(txn) }
+    return answerIfShort(call, since: stamp, permits: permits) {
+      (reply: inout ByteWriter) throws(StoreError) in
       try reader.withoutWaiting { () throws(StoreError) in
         try shared.store.readOnlyTxn(
           txn,
@@ -115,7 +120,7 @@ extension Responder {
         self,
         call.id,
         .messages,
-        since: stamp,
+        admission: stamp.map { (request, $0) },
         requestBytes: bytes,
         from: answer
       )
@@ -125,7 +130,7 @@ extension Responder {
         self,
         call.id,
         .parts,
-        since: stamp,
+        admission: stamp.map { (request, $0) },
         requestBytes: bytes,
         from: answer
       )

@@ -1,3 +1,4 @@
+import MartletAuth
 import MartletBase
 import MartletConfiguration
 import MartletMVCC
@@ -17,6 +18,7 @@ final class Responder: @unchecked Sendable {
   let eventLoop: any EventLoop
   let shared: MemberContext
   let calls: RPCServerLoop
+  private let callers: CallerResolver
   let reader: StoreReader
   let userLimits: LimitInterceptor
   /// Lets long responses take turns.
@@ -35,11 +37,17 @@ final class Responder: @unchecked Sendable {
   /// The divisor for the part of a connection's buffer that long answers may fill.
   private static let longAnswersShare = 4
 
-  init(_ shared: MemberContext, _ calls: RPCServerLoop, _ userLimits: LimitInterceptor) {
+  init(
+    _ shared: MemberContext,
+    _ calls: RPCServerLoop,
+    _ callers: CallerResolver,
+    _ userLimits: LimitInterceptor
+  ) {
     self.userLimits = userLimits
     eventLoop = calls.eventLoop
     self.shared = shared
     self.calls = calls
+    self.callers = callers
     reader = shared.store.makeReader()
     let limits = shared.settings.limits
     turns = ResponseScheduler(
@@ -50,14 +58,32 @@ final class Responder: @unchecked Sendable {
     )
   }
 
-  /// Answers a call at once, with what `encode` writes or with the error that it throws. With a stamp, users
-  /// and roles must still be those that admitted the call.
+  /// Whether a read that was admitted with `stamp` may be sent. Call this after the read: if users or roles have changed
+  /// meanwhile, `permits` decides again, so that a change concerns only those who lose something by it.
+  @inline(__always)
+  func isStillPermitted(
+    _ call: ServerCall,
+    since stamp: PublishedAuth.Stamp?,
+    _ permits: (UserAccess) -> Bool
+  ) -> Bool {
+    guard let stamp, shared.auth.hasOutdated(stamp) else { return true }
+    do throws(RequestError) {
+      return try callers.managementAccess(of: call).map(permits) ?? true
+    } catch {
+      return false
+    }
+  }
+
+  /// Answers a call at once, with what `encode` writes or with the error that it throws. For `stamp` and `permits`, see
+  /// `isStillPermitted`.
   func answer(
     _ call: ServerCall,
     since stamp: PublishedAuth.Stamp? = nil,
+    permits: (UserAccess) -> Bool = { _ in false },
     _ encode: (inout ByteWriter) throws(StoreError) -> Void
   ) {
-    _ = answerIfShort(call, since: stamp) { (reply: inout ByteWriter) throws(StoreError) in
+    _ = answerIfShort(call, since: stamp, permits: permits) {
+      (reply: inout ByteWriter) throws(StoreError) in
       try encode(&reply)
       return true
     }
@@ -69,6 +95,7 @@ final class Responder: @unchecked Sendable {
   func answerIfShort(
     _ call: ServerCall,
     since stamp: PublishedAuth.Stamp?,
+    permits: (UserAccess) -> Bool,
     _ encode: (inout ByteWriter) throws(StoreError) -> Bool
   ) -> Int? {
     eventLoop.assertInEventLoop()
@@ -79,7 +106,7 @@ final class Responder: @unchecked Sendable {
       call.finish(RPCStatus(RequestError(error)))
       return 0
     }
-    if let stamp, shared.auth.hasOutdated(stamp) {
+    guard isStillPermitted(call, since: stamp, permits) else {
       call.finish(RPCStatus(.oldAuthRevision))
       return 0
     }
@@ -135,12 +162,14 @@ final class Responder: @unchecked Sendable {
       defer { withExtendedLifetime(reservation) {} }
       var reply = ByteWriter(capacity: Self.scratchCapacity)
       request.answer(from: shared, into: &reply)
-      if let stamp, shared.auth.hasOutdated(stamp) {
-        return self.withPooledRead(id) { $0.finish(RPCStatus(.oldAuthRevision)) }
-      }
       let hold = shared.responses.hold(reply.count, with: turn)
       let message = SharedBytes(reply.takeBlock(nextCapacity: 0, owner: hold))
-      self.withPooledRead(id) { $0.respond(message: message) }
+      self.withPooledRead(id) { call in
+        guard self.isStillPermitted(call, since: stamp, request.isPermitted(to:)) else {
+          return call.finish(RPCStatus(.oldAuthRevision))
+        }
+        call.respond(message: message)
+      }
     }
     if !submitted {
       withPooledRead(id) { $0.finish(RPCStatus(.serverStopped)) }
