@@ -455,8 +455,8 @@ let package = Package(
     layer(
       "Server/Configuration",
       on: [
-        "Base", "Bcrypt", "Crypto", "Events", "Files", "Flags", "Threads", "YAML", "ObjectStore",
-        "TLS", "MemberFiles", "Membership", "Replica",
+        "Base", "Bcrypt", "Crypto", "Events", "Files", "Flags", "Terminal", "Threads", "YAML",
+        "ObjectStore", "TLS", "MemberFiles", "Membership", "Replica",
       ],
       [nioCore, logging],
       settings: unoptimized
@@ -594,6 +594,14 @@ let package = Package(
       settings: compact + testable
     ),
     layer(
+      "Client/Apply",
+      on: [
+        "Base", "Files", "Flags", "JSON", "Terminal", "YAML", "Proto", "RPC", "MartletClient",
+        "KeyTools",
+      ],
+      settings: compact + testable
+    ),
+    layer(
       "Client/Health",
       on: [
         "Base", "JSON", "Terminal", "Proto", "RPC", "MartletClient", "KeyTools", "Flags", "Threads",
@@ -658,6 +666,7 @@ let package = Package(
       on: [
         "Base", "Crypto", "Files", "Flags", "JSON", "Terminal", "Threads", "Discovery", "Proto",
         "RPC", "RPCServer", "TLS", "Credentials", "MartletClient", "KeyTools", "Health", "Console",
+        "Apply",
       ],
       ["CMartletCrashReport", "CMartletSubreaper", logging],
       exclude: ["README.md"],
@@ -833,6 +842,7 @@ let package = Package(
       on: ["Base", "Discovery", "TLS", "Gateway"],
       [nioCore, nioPosix, logging]
     ),
+    tests("Client/ApplyTests", on: ["Base", "JSON", "Proto", "Auth", "Apply"]),
     tests("Client/ConsoleTests", on: ["Proto", "RPC", "RPCServer", "MartletClient", "Console"]),
     tests("Client/HealthTests", on: ["JSON", "Proto", "MartletClient", "Health"]),
     tests("Client/KeyToolsTests", on: ["Base", "Proto", "KeyTools"]),

@@ -16,8 +16,6 @@ package enum EditedFile {
     package var description: String { reason }
   }
 
-  private static let bytesMax: Int = 1 << 20
-
   package static func text(_ path: String) throws(Failure) -> String {
     try text(of: try bytes(path))
   }
@@ -35,7 +33,7 @@ package enum EditedFile {
   }
 
   /// The unchanged content, for a file that may be binary.
-  package static func bytes(_ path: String) throws(Failure) -> [UInt8] {
+  package static func bytes(_ path: String, bytesMax: Int = 1 << 20) throws(Failure) -> [UInt8] {
     let bytes: [UInt8]
     do {
       bytes = try OpenFile(reading: path).read(bytesMax: bytesMax + 1)

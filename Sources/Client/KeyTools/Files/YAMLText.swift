@@ -12,6 +12,15 @@ package enum YAMLText {
     return text
   }
 
+  /// A scalar of one line, which is also valid within brackets and braces.
+  package static func scalar(_ content: [UInt8]) -> String {
+    guard let text = String(validating: content, as: UTF8.self) else {
+      return "!!binary \"\(Base64.encode(content))\""
+    }
+    // For valid UTF-8, Go's escapes mean the same in YAML.
+    return isPlain(content) ? text : KeyText.quoted(content)
+  }
+
   private static func field(_ name: String, _ content: [UInt8], isBlockAllowed: Bool) -> [UInt8] {
     guard let text = String(validating: content, as: UTF8.self) else {
       return Array("\(name)\(JSONValue.binarySuffix): \"\(Base64.encode(content))\"".utf8)

@@ -28,6 +28,7 @@ extension ServiceDescriptor {
     reports,
     peer,
     permissions,
+    passwords,
     election,
     lock,
   ]
@@ -585,6 +586,12 @@ extension ServiceDescriptor {
         request: Martletpb.ListSettingsRequest.View.descriptor,
         response: Martletpb.ListSettingsResponse.View.descriptor,
         jsonRoutes: ["/v3/martlet/settings/list"]),
+      MethodDescriptor(
+        name: "CheckSettings", path: "/martletpb.Settings/CheckSettings",
+        isClientStreaming: false, isServerStreaming: false,
+        request: Martletpb.CheckSettingsRequest.View.descriptor,
+        response: Martletpb.CheckSettingsResponse.View.descriptor,
+        jsonRoutes: ["/v3/martlet/settings/check"]),
     ])
 
   /// Describes the state of a cluster. Requires a user when authentication is enabled.
@@ -721,6 +728,19 @@ extension ServiceDescriptor {
         request: Martletpb.PermissionChangesRequest.View.descriptor,
         response: Martletpb.PermissionChangesResponse.View.descriptor,
         jsonRoutes: ["/v3/martlet/permissions/changes"]),
+    ])
+
+  /// Lets an administrator compare passwords. Requires the root role when authentication is enabled, and always in a cluster
+  /// created by `martlet init`.
+  package static let passwords = ServiceDescriptor(
+    name: "martletpb.Passwords",
+    methods: [
+      MethodDescriptor(
+        name: "CheckPassword", path: "/martletpb.Passwords/CheckPassword",
+        isClientStreaming: false, isServerStreaming: false,
+        request: Martletpb.CheckPasswordRequest.View.descriptor,
+        response: Martletpb.CheckPasswordResponse.View.descriptor,
+        jsonRoutes: ["/v3/martlet/passwords/check"]),
     ])
 
   /// Elects a leader among clients. These elections are independent of the cluster's Raft leader.

@@ -31,7 +31,7 @@ extension Martletpb.StandbyStatusRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyStatusRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(199)
+      martlet_message_at(204)
     }
   }
 }
@@ -86,7 +86,7 @@ extension Martletpb.StandbyStatusResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyStatusResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(200)
+      martlet_message_at(205)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -163,7 +163,7 @@ extension Martletpb.PromoteRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__PromoteRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(167)
+      martlet_message_at(172)
     }
 
     /// Whether to promote even if the rest of the backup cannot be read.
@@ -239,7 +239,7 @@ extension Martletpb.PromoteResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__PromoteResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(168)
+      martlet_message_at(173)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -333,7 +333,7 @@ extension Martletpb.StreamPosition {
     @inlinable public init(raw: UnsafePointer<Martletpb__StreamPosition>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(201)
+      martlet_message_at(206)
     }
 
     /// The Raft index of the entry.
@@ -741,7 +741,7 @@ extension Martletpb.VerificationReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__VerificationReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(206)
+      martlet_message_at(211)
     }
 
     /// The last successful verification; absent if there is none.
@@ -854,7 +854,7 @@ extension Martletpb.StandbyReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(198)
+      martlet_message_at(203)
     }
 
     /// The URL of the backup history that the standby follows.

@@ -285,7 +285,7 @@ extension Martletpb.TokenRecord {
     @inlinable public init(raw: UnsafePointer<Martletpb__TokenRecord>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(203)
+      martlet_message_at(208)
     }
 
     /// The ID of the token, and of the member that it admits.
@@ -378,7 +378,7 @@ extension Martletpb.ListCertificatesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListCertificatesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(140)
+      martlet_message_at(145)
     }
   }
 }
@@ -433,7 +433,7 @@ extension Martletpb.ListCertificatesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListCertificatesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(141)
+      martlet_message_at(146)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -491,7 +491,7 @@ extension Martletpb.ListTokensRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListTokensRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(146)
+      martlet_message_at(151)
     }
   }
 }
@@ -546,7 +546,7 @@ extension Martletpb.ListTokensResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListTokensResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(147)
+      martlet_message_at(152)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -634,7 +634,7 @@ extension Martletpb.RevokeRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevokeRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(178)
+      martlet_message_at(183)
     }
 
     /// A certificate's serial number in lowercase hexadecimal, or at least its first 8 digits.
@@ -740,7 +740,7 @@ extension Martletpb.RevokeResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevokeResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(179)
+      martlet_message_at(184)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -964,7 +964,7 @@ extension Martletpb.RecoveryKey {
     @inlinable public init(raw: UnsafePointer<Martletpb__RecoveryKey>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(169)
+      martlet_message_at(174)
     }
 
     /// An X25519 public key for HPKE (RFC 9180).
@@ -1484,7 +1484,7 @@ extension Martletpb.RotateAuthoritiesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RotateAuthoritiesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(180)
+      martlet_message_at(185)
     }
 
     /// Whether the rotation responds to a theft. If set, unresponsive members are excluded, the recovery key is discarded,
@@ -1568,7 +1568,7 @@ extension Martletpb.RotateAuthoritiesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RotateAuthoritiesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(181)
+      martlet_message_at(186)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1648,7 +1648,7 @@ extension Martletpb.RetireAuthoritiesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RetireAuthoritiesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(174)
+      martlet_message_at(179)
     }
 
     /// Whether to proceed with only a quorum. Unresponsive members are excluded.
@@ -1713,7 +1713,7 @@ extension Martletpb.RetireAuthoritiesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RetireAuthoritiesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(175)
+      martlet_message_at(180)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1786,7 +1786,7 @@ extension Martletpb.SetRecoveryKeyRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetRecoveryKeyRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(189)
+      martlet_message_at(194)
     }
 
     /// An X25519 public key. If empty, later backups omit the authorities' private keys.
@@ -1843,7 +1843,7 @@ extension Martletpb.SetRecoveryKeyResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetRecoveryKeyResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(190)
+      martlet_message_at(195)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1996,7 +1996,7 @@ extension Martletpb.MemberCredentialsRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberCredentialsRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(153)
+      martlet_message_at(158)
     }
 
     /// The host names and IP addresses for the certificates.
@@ -2086,7 +2086,7 @@ extension Martletpb.MemberCredentials {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberCredentials>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(152)
+      martlet_message_at(157)
     }
 
     /// The authorities that the cluster trusts.

@@ -173,7 +173,7 @@ extension Martletpb.JoinRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__JoinRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(134)
+      martlet_message_at(139)
     }
 
     /// The signed invitation from the token.
@@ -358,7 +358,7 @@ extension Martletpb.JoinResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__JoinResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(135)
+      martlet_message_at(140)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -469,7 +469,7 @@ extension Martletpb.InviteRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__InviteRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(130)
+      martlet_message_at(135)
     }
 
     /// The token's lifetime in seconds, at most 30 days; 0 for one hour.
@@ -543,7 +543,7 @@ extension Martletpb.InviteResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__InviteResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(131)
+      martlet_message_at(136)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -631,7 +631,7 @@ extension Martletpb.IssueCertificateRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__IssueCertificateRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(132)
+      martlet_message_at(137)
     }
 
     /// The name of an existing user.
@@ -720,7 +720,7 @@ extension Martletpb.IssueCertificateResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__IssueCertificateResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(133)
+      martlet_message_at(138)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -804,7 +804,7 @@ extension Martletpb.RenewCertificateRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RenewCertificateRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(170)
+      martlet_message_at(175)
     }
 
     /// The certificate with which the caller has connected, in PEM.
@@ -886,7 +886,7 @@ extension Martletpb.RenewCertificateResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RenewCertificateResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(171)
+      martlet_message_at(176)
     }
 
     /// Identifies the responding member and the state of its store.

@@ -45,7 +45,7 @@ extension Martletpb.RevisionAtRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevisionAtRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(176)
+      martlet_message_at(181)
     }
 
     /// The time to look up, in milliseconds since 1970.
@@ -115,7 +115,7 @@ extension Martletpb.RevisionAtResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevisionAtResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(177)
+      martlet_message_at(182)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -185,7 +185,7 @@ extension Martletpb.DescribeChangesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__DescribeChangesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(125)
+      martlet_message_at(130)
     }
 
     /// The changes to describe; at most 10,000.
@@ -249,7 +249,7 @@ extension Martletpb.KeyChange {
     @inlinable public init(raw: UnsafePointer<Martletpb__KeyChange>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(136)
+      martlet_message_at(141)
     }
 
     /// The key that changed.
@@ -315,7 +315,7 @@ extension Martletpb.DescribeChangesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__DescribeChangesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(126)
+      martlet_message_at(131)
     }
 
     /// Identifies the responding member and the state of its store.

@@ -31,7 +31,7 @@ extension Martletpb.ScrubRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ScrubRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(184)
+      martlet_message_at(189)
     }
   }
 }
@@ -90,7 +90,7 @@ extension Martletpb.ScrubResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ScrubResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(185)
+      martlet_message_at(190)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -160,7 +160,7 @@ extension Martletpb.ResolveMismatchRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ResolveMismatchRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(172)
+      martlet_message_at(177)
     }
 
     /// The member whose data is kept. Any other member rejects the call.
@@ -221,7 +221,7 @@ extension Martletpb.ResolveMismatchResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ResolveMismatchResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(173)
+      martlet_message_at(178)
     }
 
     /// Identifies the responding member and the state of its store.

@@ -61,7 +61,7 @@ extension Mvccpb.KeyValue {
     @inlinable public init(raw: UnsafePointer<Mvccpb__KeyValue>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(208)
+      martlet_message_at(213)
     }
 
     /// The key, which is never empty.
@@ -173,7 +173,7 @@ extension Mvccpb.Event {
     @inlinable public init(raw: UnsafePointer<Mvccpb__Event>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(207)
+      martlet_message_at(212)
     }
 
     /// The kind of change. JSON omits the default, `PUT`.

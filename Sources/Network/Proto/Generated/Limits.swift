@@ -100,7 +100,7 @@ extension Martletpb.Limit {
     @inlinable public init(raw: UnsafePointer<Martletpb__Limit>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(137)
+      martlet_message_at(142)
     }
 
     /// Whether `name` is a prefix, the default, a user or a role.
@@ -199,7 +199,7 @@ extension Martletpb.SetLimitRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetLimitRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(187)
+      martlet_message_at(192)
     }
 
     /// The subject and its new values. Use -1 to leave a value unchanged; 0 or an omitted value means unlimited.
@@ -267,7 +267,7 @@ extension Martletpb.SetLimitResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetLimitResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(188)
+      martlet_message_at(193)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -341,7 +341,7 @@ extension Martletpb.ListLimitsRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListLimitsRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(142)
+      martlet_message_at(147)
     }
 
     /// If set, only the limits of the prefixes of these keys are listed, without their rejections. That needs the permission to
@@ -410,7 +410,7 @@ extension Martletpb.ListLimitsResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListLimitsResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(143)
+      martlet_message_at(148)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -522,7 +522,7 @@ extension Martletpb.LimitUse {
     @inlinable public init(raw: UnsafePointer<Martletpb__LimitUse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(138)
+      martlet_message_at(143)
     }
 
     /// The configured limit.

@@ -121,7 +121,7 @@ extension Martletpb.TopRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__TopRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(204)
+      martlet_message_at(209)
     }
 
     /// The grouping; `CLIENT` by default.
@@ -216,7 +216,7 @@ extension Martletpb.TopResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__TopResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(205)
+      martlet_message_at(210)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -345,7 +345,7 @@ extension Martletpb.LoadRow {
     @inlinable public init(raw: UnsafePointer<Martletpb__LoadRow>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(149)
+      martlet_message_at(154)
     }
 
     /// The client address, user name, prefix or method.
@@ -460,7 +460,7 @@ extension Martletpb.MissingMember {
     @inlinable public init(raw: UnsafePointer<Martletpb__MissingMember>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(161)
+      martlet_message_at(166)
     }
 
     /// The member's ID.
@@ -527,7 +527,7 @@ extension Martletpb.SlowRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SlowRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(195)
+      martlet_message_at(200)
     }
 
     /// The maximum number of requests to list, up to 1,000; 0 for 20.
@@ -596,7 +596,7 @@ extension Martletpb.SlowResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SlowResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(196)
+      martlet_message_at(201)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -725,7 +725,7 @@ extension Martletpb.SlowCall {
     @inlinable public init(raw: UnsafePointer<Martletpb__SlowCall>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(194)
+      martlet_message_at(199)
     }
 
     /// The time at which the request ended, in milliseconds since 1970.

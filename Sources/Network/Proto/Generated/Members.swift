@@ -31,7 +31,7 @@ extension Martletpb.MembersListRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MembersListRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(157)
+      martlet_message_at(162)
     }
   }
 }
@@ -86,7 +86,7 @@ extension Martletpb.MembersListResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__MembersListResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(158)
+      martlet_message_at(163)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -162,7 +162,7 @@ extension Martletpb.ListedMember {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListedMember>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(148)
+      martlet_message_at(153)
     }
 
     /// The member as `Cluster.MemberList` reports it.

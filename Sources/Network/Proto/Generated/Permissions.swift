@@ -31,7 +31,7 @@ extension Martletpb.PermissionChangesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__PermissionChangesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(164)
+      martlet_message_at(169)
     }
   }
 }
@@ -72,7 +72,7 @@ extension Martletpb.PermissionChangesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__PermissionChangesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(165)
+      martlet_message_at(170)
     }
   }
 }
@@ -83,5 +83,137 @@ extension Martletpb.PermissionChangesResponse: WireMessage {
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__PermissionChangesResponse> {
     arena.make(View.self)
+  }
+}
+
+extension Martletpb {
+  /// The request for `Passwords.CheckPassword`.
+  public struct CheckPasswordRequest: MartletProto.Message {
+    /// The user's name.
+    public var user: String = ""
+    /// The password to compare.
+    public var password: String = ""
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      user: String = "",
+      password: String = ""
+    ) {
+      self.user = user
+      self.password = password
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.CheckPasswordRequest" }
+  }
+}
+
+extension Martletpb.CheckPasswordRequest {
+  /// A decoded `martletpb.CheckPasswordRequest` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__CheckPasswordRequest>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__CheckPasswordRequest>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(123)
+    }
+
+    /// The user's name.
+    @inlinable public var user: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.user.data, count: raw.pointee.user.len) }
+
+    /// The password to compare.
+    @inlinable public var password: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.password.data, count: raw.pointee.password.len) }
+  }
+}
+
+extension Martletpb.CheckPasswordRequest: WireMessage {
+  package init(_ view: View) {
+    user = String(decoding: view.user, as: UTF8.self)
+    password = String(decoding: view.password, as: UTF8.self)
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__CheckPasswordRequest> {
+    let raw = arena.make(View.self)
+    raw.pointee.user = arena.copy(user)
+    raw.pointee.password = arena.copy(password)
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// The response from `Passwords.CheckPassword`.
+  public struct CheckPasswordResponse: MartletProto.Message {
+    /// Whether the user has this password.
+    public var matches: Bool = false
+    /// Whether the user was created without a password, and so cannot get one.
+    public var hasNoPassword: Bool = false
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      matches: Bool = false,
+      hasNoPassword: Bool = false
+    ) {
+      self.matches = matches
+      self.hasNoPassword = hasNoPassword
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.CheckPasswordResponse" }
+  }
+}
+
+extension Martletpb.CheckPasswordResponse {
+  /// A decoded `martletpb.CheckPasswordResponse` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__CheckPasswordResponse>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__CheckPasswordResponse>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(124)
+    }
+
+    /// Whether the user has this password.
+    @inlinable public var matches: Bool { raw.pointee.matches != 0 }
+
+    /// Whether the user was created without a password, and so cannot get one.
+    @inlinable public var hasNoPassword: Bool { raw.pointee.has_no_password != 0 }
+  }
+}
+
+extension Martletpb.CheckPasswordResponse: WireMessage {
+  package init(_ view: View) {
+    matches = view.matches
+    hasNoPassword = view.hasNoPassword
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__CheckPasswordResponse> {
+    let raw = arena.make(View.self)
+    raw.pointee.matches = matches ? 1 : 0
+    raw.pointee.has_no_password = hasNoPassword ? 1 : 0
+    return raw
   }
 }

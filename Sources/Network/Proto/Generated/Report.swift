@@ -31,7 +31,7 @@ extension Martletpb.ClusterReportRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterReportRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(123)
+      martlet_message_at(128)
     }
   }
 }
@@ -123,7 +123,7 @@ extension Martletpb.ClusterReportResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterReportResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(124)
+      martlet_message_at(129)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -284,7 +284,7 @@ extension Martletpb.ObservedMember {
     @inlinable public init(raw: UnsafePointer<Martletpb__ObservedMember>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(162)
+      martlet_message_at(167)
     }
 
     /// The member's entry in the member list.
@@ -567,7 +567,7 @@ extension Martletpb.MemberReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(155)
+      martlet_message_at(160)
     }
 
     /// The ID of the leader known to the member; 0 for none.
@@ -920,7 +920,7 @@ extension Martletpb.ProgressReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__ProgressReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(166)
+      martlet_message_at(171)
     }
 
     /// `ready`, `electing`, `leaderless`, `lagging`, `starting`, `stopping` or `damaged`. More may be added.
@@ -1019,7 +1019,7 @@ extension Martletpb.LinkReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__LinkReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(139)
+      martlet_message_at(144)
     }
 
     /// The ID of the peer.
@@ -1105,7 +1105,7 @@ extension Martletpb.Timings {
     @inlinable public init(raw: UnsafePointer<Martletpb__Timings>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(202)
+      martlet_message_at(207)
     }
 
     /// The number of measurements.
@@ -1198,7 +1198,7 @@ extension Martletpb.LoggedWarning {
     @inlinable public init(raw: UnsafePointer<Martletpb__LoggedWarning>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(150)
+      martlet_message_at(155)
     }
 
     /// The message of the lines.
@@ -1299,7 +1299,7 @@ extension Martletpb.SpaceReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SpaceReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(197)
+      martlet_message_at(202)
     }
 
     /// The space of the current keys and values.
@@ -1422,7 +1422,7 @@ extension Martletpb.MemoryReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemoryReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(159)
+      martlet_message_at(164)
     }
 
     /// The limit of the process's cgroup, or else the machine's memory; 0 if unknown.
@@ -1528,7 +1528,7 @@ extension Martletpb.HandshakeFailure {
     @inlinable public init(raw: UnsafePointer<Martletpb__HandshakeFailure>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(129)
+      martlet_message_at(134)
     }
 
     /// The ID of the peer.
@@ -1598,7 +1598,7 @@ extension Martletpb.OperationReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__OperationReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(163)
+      martlet_message_at(168)
     }
 
     /// The kind of operation, such as `defragmentation`.
@@ -1677,7 +1677,7 @@ extension Martletpb.SafeguardsReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardsReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(183)
+      martlet_message_at(188)
     }
 
     /// The safeguards in effect, whether set by a flag or by a cluster setting.
@@ -1771,7 +1771,7 @@ extension Martletpb.SafeguardFlag {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardFlag>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(182)
+      martlet_message_at(187)
     }
 
     /// The flag's name without leading dashes, such as `audit-log`.
@@ -1949,7 +1949,7 @@ extension Martletpb.MemberCopy {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberCopy>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(151)
+      martlet_message_at(156)
     }
 
     /// The ID that both processes use.
@@ -2039,7 +2039,7 @@ extension Martletpb.MismatchReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MismatchReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(160)
+      martlet_message_at(165)
     }
 
     /// The members that were compared. Those of one group have the same data.
@@ -2133,7 +2133,7 @@ extension Martletpb.MemberGroup {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberGroup>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(154)
+      martlet_message_at(159)
     }
 
     /// The IDs of the members in the group.
@@ -2201,7 +2201,7 @@ extension Martletpb.DivergenceReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__DivergenceReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(127)
+      martlet_message_at(132)
     }
 
     /// The leader whose log contradicts the member's.
@@ -2276,7 +2276,7 @@ extension Martletpb.SetAsideReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetAsideReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(186)
+      martlet_message_at(191)
     }
 
     /// The name that `martletutl set-aside list` prints.

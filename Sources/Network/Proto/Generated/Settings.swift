@@ -57,7 +57,7 @@ extension Martletpb.Setting {
     @inlinable public init(raw: UnsafePointer<Martletpb__Setting>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(193)
+      martlet_message_at(198)
     }
 
     /// The name of the setting's flag without leading dashes, such as `quota-backend-bytes`.
@@ -102,7 +102,8 @@ extension Martletpb {
   public struct SetSettingRequest: MartletProto.Message {
     /// The name of the setting's flag without leading dashes, such as `quota-backend-bytes`.
     public var name: String = ""
-    /// The value in command-line syntax. An empty value unsets the setting, which no member can reject.
+    /// The value in command-line syntax. A size in bytes may have a unit, as in `8GiB`. An empty value unsets the setting, which
+    /// no member can reject.
     public var value: String = ""
     /// Whether to store the value without validation by the members. Those that cannot use it ignore it, and report why.
     public var skipsChecks: Bool = false
@@ -146,13 +147,14 @@ extension Martletpb.SetSettingRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetSettingRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(191)
+      martlet_message_at(196)
     }
 
     /// The name of the setting's flag without leading dashes, such as `quota-backend-bytes`.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
-    /// The value in command-line syntax. An empty value unsets the setting, which no member can reject.
+    /// The value in command-line syntax. A size in bytes may have a unit, as in `8GiB`. An empty value unsets the setting, which
+    /// no member can reject.
     @inlinable public var value: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.value.data, count: raw.pointee.value.len) }
 
     /// Whether to store the value without validation by the members. Those that cannot use it ignore it, and report why.
@@ -226,7 +228,7 @@ extension Martletpb.SetSettingResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetSettingResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(192)
+      martlet_message_at(197)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -289,7 +291,7 @@ extension Martletpb.ListSettingsRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListSettingsRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(144)
+      martlet_message_at(149)
     }
   }
 }
@@ -356,7 +358,7 @@ extension Martletpb.ListSettingsResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListSettingsResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(145)
+      martlet_message_at(150)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -404,6 +406,204 @@ extension Martletpb.ListSettingsResponse: WireMessage {
     raw.pointee.n_missing = missing.count
     raw.pointee.missing = arena.copy(missing)
     raw.pointee.is_backup_paused = isBackupPaused ? 1 : 0
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// The request for `Settings.CheckSettings`.
+  public struct CheckSettingsRequest: MartletProto.Message {
+    /// At most 100 names and values, as for `SetSetting`.
+    public var settings: [Martletpb.Setting] = []
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      settings: [Martletpb.Setting] = []
+    ) {
+      self.settings = settings
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.CheckSettingsRequest" }
+  }
+}
+
+extension Martletpb.CheckSettingsRequest {
+  /// A decoded `martletpb.CheckSettingsRequest` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__CheckSettingsRequest>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__CheckSettingsRequest>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(125)
+    }
+
+    /// At most 100 names and values, as for `SetSetting`.
+    @inlinable public var settings: RepeatedView<Martletpb.Setting.View> {
+      RepeatedView(base: UnsafeRawPointer(raw.pointee.settings), count: raw.pointee.n_settings)
+    }
+  }
+}
+
+extension Martletpb.CheckSettingsRequest: WireMessage {
+  package init(_ view: View) {
+    settings = view.settings.map { Martletpb.Setting($0) }
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__CheckSettingsRequest> {
+    let raw = arena.make(View.self)
+    raw.pointee.n_settings = settings.count
+    raw.pointee.settings = arena.copy(settings)
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// The response from `Settings.CheckSettings`.
+  public struct CheckSettingsResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
+    public var header: Etcdserverpb.ResponseHeader? = nil
+    /// One result for each setting of the request, in the same order.
+    public var settings: [Martletpb.CheckedSetting] = []
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      header: Etcdserverpb.ResponseHeader? = nil,
+      settings: [Martletpb.CheckedSetting] = []
+    ) {
+      self.header = header
+      self.settings = settings
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.CheckSettingsResponse" }
+  }
+}
+
+extension Martletpb.CheckSettingsResponse {
+  /// A decoded `martletpb.CheckSettingsResponse` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__CheckSettingsResponse>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__CheckSettingsResponse>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(126)
+    }
+
+    /// Identifies the responding member and the state of its store.
+    @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
+      guard let pointer = raw.pointee.header else { return nil }
+      return Etcdserverpb.ResponseHeader.View(raw: pointer)
+    }
+
+    /// One result for each setting of the request, in the same order.
+    @inlinable public var settings: RepeatedView<Martletpb.CheckedSetting.View> {
+      RepeatedView(base: UnsafeRawPointer(raw.pointee.settings), count: raw.pointee.n_settings)
+    }
+  }
+}
+
+extension Martletpb.CheckSettingsResponse: WireMessage {
+  package init(_ view: View) {
+    header = view.header.map { Etcdserverpb.ResponseHeader($0) }
+    settings = view.settings.map { Martletpb.CheckedSetting($0) }
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__CheckSettingsResponse> {
+    let raw = arena.make(View.self)
+    if let header { raw.pointee.header = header.build(in: arena) }
+    raw.pointee.n_settings = settings.count
+    raw.pointee.settings = arena.copy(settings)
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// The result of the check of one setting.
+  public struct CheckedSetting: MartletProto.Message {
+    /// The value that `SetSetting` would store; empty if the name or the value is invalid.
+    public var value: String = ""
+    /// Why the name or the value is invalid; empty if both are valid.
+    public var problem: String = ""
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      value: String = "",
+      problem: String = ""
+    ) {
+      self.value = value
+      self.problem = problem
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.CheckedSetting" }
+  }
+}
+
+extension Martletpb.CheckedSetting {
+  /// A decoded `martletpb.CheckedSetting` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__CheckedSetting>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__CheckedSetting>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(127)
+    }
+
+    /// The value that `SetSetting` would store; empty if the name or the value is invalid.
+    @inlinable public var value: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.value.data, count: raw.pointee.value.len) }
+
+    /// Why the name or the value is invalid; empty if both are valid.
+    @inlinable public var problem: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.problem.data, count: raw.pointee.problem.len) }
+  }
+}
+
+extension Martletpb.CheckedSetting: WireMessage {
+  package init(_ view: View) {
+    value = String(decoding: view.value, as: UTF8.self)
+    problem = String(decoding: view.problem, as: UTF8.self)
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__CheckedSetting> {
+    let raw = arena.make(View.self)
+    raw.pointee.value = arena.copy(value)
+    raw.pointee.problem = arena.copy(problem)
     return raw
   }
 }
@@ -457,7 +657,7 @@ extension Martletpb.MemberSettings {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberSettings>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(156)
+      martlet_message_at(161)
     }
 
     /// The member's ID.
@@ -576,7 +776,7 @@ extension Martletpb.EffectiveSetting {
     @inlinable public init(raw: UnsafePointer<Martletpb__EffectiveSetting>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(128)
+      martlet_message_at(133)
     }
 
     /// The name of the setting's flag without leading dashes, such as `quota-backend-bytes`.

@@ -49,7 +49,7 @@ extension V3electionpb.CampaignRequest {
     @inlinable public init(raw: UnsafePointer<V3electionpb__CampaignRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(209)
+      martlet_message_at(214)
     }
 
     /// The name of the election. The candidates' keys have this name and a slash as their prefix.
@@ -120,7 +120,7 @@ extension V3electionpb.CampaignResponse {
     @inlinable public init(raw: UnsafePointer<V3electionpb__CampaignResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(210)
+      martlet_message_at(215)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -200,7 +200,7 @@ extension V3electionpb.LeaderKey {
     @inlinable public init(raw: UnsafePointer<V3electionpb__LeaderKey>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(211)
+      martlet_message_at(216)
     }
 
     /// The name of the election.
@@ -272,7 +272,7 @@ extension V3electionpb.LeaderRequest {
     @inlinable public init(raw: UnsafePointer<V3electionpb__LeaderRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(212)
+      martlet_message_at(217)
     }
 
     /// The name of the election.
@@ -333,7 +333,7 @@ extension V3electionpb.LeaderResponse {
     @inlinable public init(raw: UnsafePointer<V3electionpb__LeaderResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(213)
+      martlet_message_at(218)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -401,7 +401,7 @@ extension V3electionpb.ResignRequest {
     @inlinable public init(raw: UnsafePointer<V3electionpb__ResignRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(216)
+      martlet_message_at(221)
     }
 
     /// The proof of leadership from `Campaign`. Required.
@@ -461,7 +461,7 @@ extension V3electionpb.ResignResponse {
     @inlinable public init(raw: UnsafePointer<V3electionpb__ResignResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(217)
+      martlet_message_at(222)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -525,7 +525,7 @@ extension V3electionpb.ProclaimRequest {
     @inlinable public init(raw: UnsafePointer<V3electionpb__ProclaimRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(214)
+      martlet_message_at(219)
     }
 
     /// The proof of leadership from `Campaign`. Required.
@@ -590,7 +590,7 @@ extension V3electionpb.ProclaimResponse {
     @inlinable public init(raw: UnsafePointer<V3electionpb__ProclaimResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(215)
+      martlet_message_at(220)
     }
 
     /// Identifies the responding member and the state of its store.

@@ -45,7 +45,7 @@ extension V3lockpb.LockRequest {
     @inlinable public init(raw: UnsafePointer<V3lockpb__LockRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(218)
+      martlet_message_at(223)
     }
 
     /// The name of the lock. The keys of its holder and waiters have this name and a slash as their prefix.
@@ -111,7 +111,7 @@ extension V3lockpb.LockResponse {
     @inlinable public init(raw: UnsafePointer<V3lockpb__LockResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(219)
+      martlet_message_at(224)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -176,7 +176,7 @@ extension V3lockpb.UnlockRequest {
     @inlinable public init(raw: UnsafePointer<V3lockpb__UnlockRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(220)
+      martlet_message_at(225)
     }
 
     /// The key that `Lock` returned.
@@ -233,7 +233,7 @@ extension V3lockpb.UnlockResponse {
     @inlinable public init(raw: UnsafePointer<V3lockpb__UnlockResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(221)
+      martlet_message_at(226)
     }
 
     /// Identifies the responding member and the state of its store.

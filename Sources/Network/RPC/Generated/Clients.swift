@@ -578,6 +578,12 @@ package struct SettingsClient: Sendable {
   ) async throws(RPCError) -> Martletpb.ListSettingsResponse {
     try await client.unary("/martletpb.Settings/ListSettings", request, options: options)
   }
+
+  package func checkSettings(
+    _ request: Martletpb.CheckSettingsRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.CheckSettingsResponse {
+    try await client.unary("/martletpb.Settings/CheckSettings", request, options: options)
+  }
 }
 
 /// Calls `martletpb.Reports`.
@@ -607,6 +613,21 @@ package struct PermissionsClient: Sendable {
     _ request: Martletpb.PermissionChangesRequest, options: CallOptions = CallOptions()
   ) async throws(RPCError) -> ResponseStream<Martletpb.PermissionChangesResponse> {
     try await client.serverStreaming("/martletpb.Permissions/Changes", request, options: options)
+  }
+}
+
+/// Calls `martletpb.Passwords`.
+package struct PasswordsClient: Sendable {
+  private let client: RPCClient
+
+  package init(_ client: RPCClient) {
+    self.client = client
+  }
+
+  package func checkPassword(
+    _ request: Martletpb.CheckPasswordRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.CheckPasswordResponse {
+    try await client.unary("/martletpb.Passwords/CheckPassword", request, options: options)
   }
 }
 

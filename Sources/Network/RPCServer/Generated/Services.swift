@@ -635,6 +635,7 @@ package struct MembersDispatcher: ServiceDispatcher {
 package protocol SettingsService: CallService {
   func setSetting(_ request: IncomingMessage<Martletpb.SetSettingRequest.View>, _ call: ServerCall)
   func listSettings(_ request: IncomingMessage<Martletpb.ListSettingsRequest.View>, _ call: ServerCall)
+  func checkSettings(_ request: IncomingMessage<Martletpb.CheckSettingsRequest.View>, _ call: ServerCall)
 }
 
 /// Hands the calls of `martletpb.Settings` to a service.
@@ -656,6 +657,7 @@ package struct SettingsDispatcher: ServiceDispatcher {
     switch method {
     case 0: service.setSetting(try IncomingMessage(message, in: arena), call)
     case 1: service.listSettings(try IncomingMessage(message, in: arena), call)
+    case 2: service.checkSettings(try IncomingMessage(message, in: arena), call)
     default: preconditionFailure("no such call of method \(method)")
     }
   }
@@ -802,6 +804,37 @@ package struct PermissionsDispatcher: ServiceDispatcher {
   ) throws(DecodeError) {
     switch method {
     case 0: service.changes(try IncomingMessage(message, in: arena), call)
+    default: preconditionFailure("no such call of method \(method)")
+    }
+  }
+}
+
+/// Lets an administrator compare passwords. Requires the root role when authentication is enabled, and always in a cluster
+/// created by `martlet init`.
+///
+/// Answers the calls of `martletpb.Passwords`.
+package protocol PasswordsService: CallService {
+  func checkPassword(_ request: IncomingMessage<Martletpb.CheckPasswordRequest.View>, _ call: ServerCall)
+}
+
+/// Hands the calls of `martletpb.Passwords` to a service.
+package struct PasswordsDispatcher: ServiceDispatcher {
+  package static let methods = MethodInfo.all(of: .passwords)
+  private let service: any PasswordsService
+
+  package init(_ service: any PasswordsService) {
+    self.service = service
+  }
+
+  package func cancel(_ method: Int, _ call: ServerCall) {
+    service.callCancelled(call)
+  }
+
+  package func receive(
+    _ method: Int, _ message: UnsafeRawBufferPointer, _ call: ServerCall, _ arena: Arena
+  ) throws(DecodeError) {
+    switch method {
+    case 0: service.checkPassword(try IncomingMessage(message, in: arena), call)
     default: preconditionFailure("no such call of method \(method)")
     }
   }

@@ -1,5 +1,6 @@
 import MartletFlags
 import MartletReplica
+import MartletTerminal
 
 /// A value that `martletctl setting set` can change for all members.
 ///
@@ -52,6 +53,7 @@ package enum ClusterSetting: String, CaseIterable, Sendable {
       }
       return String(value)
     }
+    let text: String = try withoutUnit(text)
     var trial = ServerConfiguration()
     try apply(text, of: flag, to: &trial)
     switch self {
@@ -70,6 +72,17 @@ package enum ClusterSetting: String, CaseIterable, Sendable {
       throw error.aboutSetting
     }
     return text
+  }
+
+  /// Converts a size such as `8GiB` to the integer that the flag takes, and that members of all releases understand.
+  private func withoutUnit(_ text: String) throws(ConfigurationError) -> String {
+    guard name.hasSuffix("-bytes"), GoValue.integer(text) == nil, UInt64(text) == nil,
+      TypographicMark.objection(to: text) == nil
+    else { return text }
+    guard let bytes = ByteCount.parse(text) else {
+      throw .invalid("\(name): expected an integer, or a size such as 8GiB")
+    }
+    return String(bytes)
   }
 
   func apply(

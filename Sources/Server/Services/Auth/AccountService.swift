@@ -13,12 +13,12 @@ import MartletReplica
 import MartletThreads
 import NIOCore
 
-/// The Auth service of one event loop: users, roles, log-ins.
+/// The Auth and Passwords services of one event loop: users, roles, log-ins.
 ///
 /// Passwords do not leave this member: proposals hold their hashes, which `PasswordHasher` makes on threads
 /// of its own. `MethodAccess` has checked before that the caller is root, so no password is hashed for
 /// anybody else. The same is checked again when the entry is applied.
-final class AccountService: AuthService, @unchecked Sendable {
+final class AccountService: AuthService, PasswordsService, @unchecked Sendable {
   // Sendable so that other threads can hand it back to its event loop; it is used on that loop only.
   let loop: RequestLoop
   var shared: MemberContext { loop.shared }
@@ -317,6 +317,27 @@ final class AccountService: AuthService, @unchecked Sendable {
       var message = message
       message.hashedPassword = hash
       message.encoded().withUnsafeBytes { propose(.authUserChangePassword, $0, call) }
+    }
+  }
+
+  func checkPassword(
+    _ request: IncomingMessage<Martletpb.CheckPasswordRequest.View>,
+    _ call: ServerCall
+  ) {
+    let name = AuthName(request.view.user)
+    // The rest of a longer password would not count, and would only wait in memory.
+    let password = [UInt8](request.view.password.prefix(Bcrypt.passwordBytesMax))
+    whenUpToDate(call) { [self] call in
+      guard let user = loop.callers.state.user(name) else {
+        return call.finish(RPCStatus(.userNotFound))
+      }
+      guard !user.hasNoPassword else {
+        return call.respond(with: Martletpb.CheckPasswordResponse(hasNoPassword: true))
+      }
+      hashing(call) { [passwords = shared.passwords] in
+        let matches: Bool = passwords.matches(password, user.passwordHash)
+        return { $0.respond(with: Martletpb.CheckPasswordResponse(matches: matches)) }
+      }
     }
   }
 

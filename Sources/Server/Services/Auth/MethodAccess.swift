@@ -30,7 +30,7 @@ enum MethodAccess {
   static func protectsCredentials(_ method: MethodInfo) -> Bool {
     let services = [
       "/martletpb.Enrollment/", "/martletpb.Credentials/", "/etcdserverpb.Auth/",
-      "/martletpb.Settings/",
+      "/martletpb.Passwords/", "/martletpb.Settings/",
     ]
     return MethodAccess(method) == .root && !method.path.hasSuffix("List")
       && services.contains { method.path.hasPrefix($0) }

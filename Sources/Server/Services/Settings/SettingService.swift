@@ -16,6 +16,8 @@ final class SettingService: SettingsService {
   /// Longer than the limits that a member has for its own part, so that a hung target is no unreachable member.
   private static let peerTimeouts = (check: Duration.seconds(8), list: Duration.seconds(4))
 
+  private static let checkedSettingsMax: Int = 100
+
   init(loop: RequestLoop, _ own: any MemberSettingSource) {
     self.loop = loop
     self.own = own
@@ -28,8 +30,7 @@ final class SettingService: SettingsService {
     var message = Martletpb.SetSettingRequest(request.view)
     message.flagOwner = 0
     do throws(ConfigurationError) {
-      let setting = try ClusterSetting(name: message.name)
-      if !message.value.isEmpty { message.value = try setting.checked(message.value) }
+      message.value = try Self.stored(message.value, of: message.name)
     } catch {
       return call.finish(RPCStatus(.invalidSetting, details: error.message))
     }
@@ -46,6 +47,32 @@ final class SettingService: SettingsService {
         loop.calls.finishCall(id, error)
       }
     }
+  }
+
+  func checkSettings(
+    _ request: IncomingMessage<Martletpb.CheckSettingsRequest.View>,
+    _ call: ServerCall
+  ) {
+    guard request.view.settings.count <= Self.checkedSettingsMax else {
+      let details: String = "a request can check at most \(Self.checkedSettingsMax) settings"
+      return call.finish(RPCStatus(.invalidSetting, details: details))
+    }
+    var response = Martletpb.CheckSettingsResponse(header: loop.shared.responseHeader)
+    for setting in Martletpb.CheckSettingsRequest(request.view).settings {
+      do throws(ConfigurationError) {
+        response.settings.append(.init(value: try Self.stored(setting.value, of: setting.name)))
+      } catch {
+        response.settings.append(.init(problem: error.message))
+      }
+    }
+    call.respond(with: response)
+  }
+
+  /// The text that the cluster stores for a value of a request.
+  private static func stored(_ value: String, of name: String) throws(ConfigurationError) -> String
+  {
+    let setting = try ClusterSetting(name: name)
+    return value.isEmpty ? "" : try setting.checked(value)
   }
 
   /// Throws if a reachable member refuses the value.

@@ -70,9 +70,9 @@ static const martlet_field fields_5[] = {  // etcdserverpb.InternalRaftRequest
   {2003, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[3], "featureLevel", 0},
   {2004, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {2005, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[0], "beginHistory", 0},
-  {2006, MARTLET_MESSAGE, 0, 0, &martlet_messages[187], "setLimit", 0},
+  {2006, MARTLET_MESSAGE, 0, 0, &martlet_messages[192], "setLimit", 0},
   {2020, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[33], "recordBackup", 0},
-  {2021, MARTLET_MESSAGE, 0, 0, &martlet_messages[191], "setSetting", 0},
+  {2021, MARTLET_MESSAGE, 0, 0, &martlet_messages[196], "setSetting", 0},
   {2022, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[38], "changeCredentials", 0},
   {9900, MARTLET_MESSAGE, 0, 0, &martlet_messages[51], "downgradeVersionTest", 0},
 };
@@ -258,8 +258,8 @@ static const martlet_field fields_31[] = {  // martletpb.AuthTable
 static const uint8_t lookup_31[] = {0, 1, 2, 3, 4, 5};
 
 static const martlet_field fields_32[] = {  // martletpb.BackupDescription
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "start", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "end", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[206], "start", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[206], "end", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "featureLevel", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "release", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
@@ -329,7 +329,7 @@ static const martlet_field fields_38[] = {  // martletpb.CredentialChange
   {5, MARTLET_STRING, 0, 0, NULL, "previousLineage", 0},
   {6, MARTLET_UINT64, 0, 0, NULL, "previousEpoch", 0},
   {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "certificates", 0},
-  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[203], "token", 0},
+  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[208], "token", 0},
   {9, MARTLET_STRING, 0, 0, NULL, "revokedSerial", 0},
   {10, MARTLET_STRING, 0, 0, NULL, "revokedUser", 0},
   {11, MARTLET_UINT64, 0, 0, NULL, "revokedTokenID", 0},
@@ -348,7 +348,7 @@ static const uint8_t lookup_39[] = {0, 1, 2};
 static const martlet_field fields_40[] = {  // martletpb.CredentialTable
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[112], "authorities", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "certificates", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[203], "tokens", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[208], "tokens", 0},
   {4, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[64], "users", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "requiresTokenRecords", 0},
   {6, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[52], "members", 0},
@@ -358,16 +358,16 @@ static const uint8_t lookup_40[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
 static const martlet_field fields_41[] = {  // martletpb.DelegatedRequest
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[104], "actor", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[130], "invite", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "certificate", 0},
-  {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[170], "renewal", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[135], "invite", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[137], "certificate", 0},
+  {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[175], "renewal", 0},
 };
 static const uint8_t lookup_41[] = {0, 1, 2, 3, 4};
 
 static const martlet_field fields_42[] = {  // martletpb.DelegatedResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[131], "invite", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[133], "certificate", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[171], "renewal", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[136], "invite", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[138], "certificate", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[176], "renewal", 0},
 };
 static const uint8_t lookup_42[] = {0, 1, 2, 3};
 
@@ -432,7 +432,7 @@ static const martlet_field fields_50[] = {  // martletpb.LeaseRenewal
 static const uint8_t lookup_50[] = {0, 1, 2};
 
 static const martlet_field fields_51[] = {  // martletpb.LimitTable
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[137], "limits", 0},
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[142], "limits", 0},
 };
 static const uint8_t lookup_51[] = {0, 1};
 
@@ -450,7 +450,7 @@ static const uint8_t lookup_53[] = {0, 1, 2};
 
 static const martlet_field fields_55[] = {  // martletpb.MemberSettingsRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "version", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[193], "proposed", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[198], "proposed", 0},
 };
 static const uint8_t lookup_55[] = {0, 1, 2};
 
@@ -482,7 +482,7 @@ static const martlet_field fields_58[] = {  // martletpb.RaftBatch
 static const uint8_t lookup_58[] = {0, 1};
 
 static const martlet_field fields_59[] = {  // martletpb.SettingTable
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[193], "settings", 0},
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[198], "settings", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "version", 0},
 };
 static const uint8_t lookup_59[] = {0, 1, 2};

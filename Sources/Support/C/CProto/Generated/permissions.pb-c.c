@@ -19,6 +19,18 @@ void   martletpb__permission_changes_response__init
   static const Martletpb__PermissionChangesResponse init_value = MARTLETPB__PERMISSION_CHANGES_RESPONSE__INIT;
   *message = init_value;
 }
+void   martletpb__check_password_request__init
+                     (Martletpb__CheckPasswordRequest         *message)
+{
+  static const Martletpb__CheckPasswordRequest init_value = MARTLETPB__CHECK_PASSWORD_REQUEST__INIT;
+  *message = init_value;
+}
+void   martletpb__check_password_response__init
+                     (Martletpb__CheckPasswordResponse         *message)
+{
+  static const Martletpb__CheckPasswordResponse init_value = MARTLETPB__CHECK_PASSWORD_RESPONSE__INIT;
+  *message = init_value;
+}
 #define martletpb__permission_changes_request__field_descriptors NULL
 #define martletpb__permission_changes_request__field_indices_by_name NULL
 #define martletpb__permission_changes_request__number_ranges NULL
@@ -53,5 +65,107 @@ const ProtobufCMessageDescriptor martletpb__permission_changes_response__descrip
   martletpb__permission_changes_response__field_indices_by_name,
   0,  martletpb__permission_changes_response__number_ranges,
   (ProtobufCMessageInit) martletpb__permission_changes_response__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__check_password_request__field_descriptors[2] =
+{
+  {
+    "user",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__CheckPasswordRequest, user),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "password",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__CheckPasswordRequest, password),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__check_password_request__field_indices_by_name[] = {
+  1,   /* field[1] = password */
+  0,   /* field[0] = user */
+};
+static const ProtobufCIntRange martletpb__check_password_request__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor martletpb__check_password_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.CheckPasswordRequest",
+  "CheckPasswordRequest",
+  "Martletpb__CheckPasswordRequest",
+  "martletpb",
+  sizeof(Martletpb__CheckPasswordRequest),
+  2,
+  martletpb__check_password_request__field_descriptors,
+  martletpb__check_password_request__field_indices_by_name,
+  1,  martletpb__check_password_request__number_ranges,
+  (ProtobufCMessageInit) martletpb__check_password_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__check_password_response__field_descriptors[2] =
+{
+  {
+    "matches",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__CheckPasswordResponse, matches),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "has_no_password",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__CheckPasswordResponse, has_no_password),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__check_password_response__field_indices_by_name[] = {
+  1,   /* field[1] = has_no_password */
+  0,   /* field[0] = matches */
+};
+static const ProtobufCIntRange martletpb__check_password_response__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor martletpb__check_password_response__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.CheckPasswordResponse",
+  "CheckPasswordResponse",
+  "Martletpb__CheckPasswordResponse",
+  "martletpb",
+  sizeof(Martletpb__CheckPasswordResponse),
+  2,
+  martletpb__check_password_response__field_descriptors,
+  martletpb__check_password_response__field_indices_by_name,
+  1,  martletpb__check_password_response__number_ranges,
+  (ProtobufCMessageInit) martletpb__check_password_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

@@ -37,6 +37,24 @@ void   martletpb__list_settings_response__init
   static const Martletpb__ListSettingsResponse init_value = MARTLETPB__LIST_SETTINGS_RESPONSE__INIT;
   *message = init_value;
 }
+void   martletpb__check_settings_request__init
+                     (Martletpb__CheckSettingsRequest         *message)
+{
+  static const Martletpb__CheckSettingsRequest init_value = MARTLETPB__CHECK_SETTINGS_REQUEST__INIT;
+  *message = init_value;
+}
+void   martletpb__check_settings_response__init
+                     (Martletpb__CheckSettingsResponse         *message)
+{
+  static const Martletpb__CheckSettingsResponse init_value = MARTLETPB__CHECK_SETTINGS_RESPONSE__INIT;
+  *message = init_value;
+}
+void   martletpb__checked_setting__init
+                     (Martletpb__CheckedSetting         *message)
+{
+  static const Martletpb__CheckedSetting init_value = MARTLETPB__CHECKED_SETTING__INIT;
+  *message = init_value;
+}
 void   martletpb__member_settings__init
                      (Martletpb__MemberSettings         *message)
 {
@@ -386,6 +404,146 @@ const ProtobufCMessageDescriptor martletpb__list_settings_response__descriptor =
   martletpb__list_settings_response__field_indices_by_name,
   1,  martletpb__list_settings_response__number_ranges,
   (ProtobufCMessageInit) martletpb__list_settings_response__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__check_settings_request__field_descriptors[1] =
+{
+  {
+    "settings",
+    1,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Martletpb__CheckSettingsRequest, n_settings),
+    offsetof(Martletpb__CheckSettingsRequest, settings),
+    &martletpb__setting__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__check_settings_request__field_indices_by_name[] = {
+  0,   /* field[0] = settings */
+};
+static const ProtobufCIntRange martletpb__check_settings_request__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor martletpb__check_settings_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.CheckSettingsRequest",
+  "CheckSettingsRequest",
+  "Martletpb__CheckSettingsRequest",
+  "martletpb",
+  sizeof(Martletpb__CheckSettingsRequest),
+  1,
+  martletpb__check_settings_request__field_descriptors,
+  martletpb__check_settings_request__field_indices_by_name,
+  1,  martletpb__check_settings_request__number_ranges,
+  (ProtobufCMessageInit) martletpb__check_settings_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__check_settings_response__field_descriptors[2] =
+{
+  {
+    "header",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__CheckSettingsResponse, header),
+    &etcdserverpb__response_header__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "settings",
+    2,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Martletpb__CheckSettingsResponse, n_settings),
+    offsetof(Martletpb__CheckSettingsResponse, settings),
+    &martletpb__checked_setting__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__check_settings_response__field_indices_by_name[] = {
+  0,   /* field[0] = header */
+  1,   /* field[1] = settings */
+};
+static const ProtobufCIntRange martletpb__check_settings_response__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor martletpb__check_settings_response__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.CheckSettingsResponse",
+  "CheckSettingsResponse",
+  "Martletpb__CheckSettingsResponse",
+  "martletpb",
+  sizeof(Martletpb__CheckSettingsResponse),
+  2,
+  martletpb__check_settings_response__field_descriptors,
+  martletpb__check_settings_response__field_indices_by_name,
+  1,  martletpb__check_settings_response__number_ranges,
+  (ProtobufCMessageInit) martletpb__check_settings_response__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__checked_setting__field_descriptors[2] =
+{
+  {
+    "value",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__CheckedSetting, value),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "problem",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__CheckedSetting, problem),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__checked_setting__field_indices_by_name[] = {
+  1,   /* field[1] = problem */
+  0,   /* field[0] = value */
+};
+static const ProtobufCIntRange martletpb__checked_setting__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor martletpb__checked_setting__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.CheckedSetting",
+  "CheckedSetting",
+  "Martletpb__CheckedSetting",
+  "martletpb",
+  sizeof(Martletpb__CheckedSetting),
+  2,
+  martletpb__checked_setting__field_descriptors,
+  martletpb__checked_setting__field_indices_by_name,
+  1,  martletpb__checked_setting__number_ranges,
+  (ProtobufCMessageInit) martletpb__checked_setting__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor martletpb__member_settings__field_descriptors[4] =

@@ -249,7 +249,7 @@ static const uint8_t lookup_46[] = {0, 1, 2, 3};
 static const martlet_field fields_47[] = {  // etcdserverpb.DeleteRangeResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "deleted", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[208], "prevKvs", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[213], "prevKvs", 0},
 };
 static const uint8_t lookup_47[] = {0, 1, 2, 3};
 
@@ -462,7 +462,7 @@ static const uint8_t lookup_83[] = {0, 1, 2, 3, 4, 5, 6};
 
 static const martlet_field fields_84[] = {  // etcdserverpb.PutResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[208], "prevKv", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[213], "prevKv", 0},
 };
 static const uint8_t lookup_84[] = {0, 1, 2};
 
@@ -485,7 +485,7 @@ static const uint8_t lookup_85[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13
 
 static const martlet_field fields_86[] = {  // etcdserverpb.RangeResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[208], "kvs", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[213], "kvs", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "more", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "count", 0},
 };
@@ -593,7 +593,7 @@ static const martlet_field fields_101[] = {  // etcdserverpb.WatchResponse
   {5, MARTLET_INT64, 0, 0, NULL, "compactRevision", 0},
   {6, MARTLET_STRING, 0, 0, NULL, "cancelReason", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "fragment", 0},
-  {11, MARTLET_MESSAGE, 1, 0, &martlet_messages[207], "events", 0},
+  {11, MARTLET_MESSAGE, 1, 0, &martlet_messages[212], "events", 0},
 };
 static const uint8_t lookup_101[] = {0, 1, 2, 3, 4, 5, 6, 7, 0, 0, 0, 8};
 
@@ -668,7 +668,7 @@ static const martlet_field fields_112[] = {  // martletpb.AuthorityState
   {5, MARTLET_BOOL, 0, 0, NULL, "isUrgent", 0},
   {6, MARTLET_UINT64, 0, 0, NULL, "requiredEpoch", 0},
   {7, MARTLET_STRING, 1, 0, NULL, "retired", 0},
-  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[169], "recoveryKey", 0},
+  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[174], "recoveryKey", 0},
 };
 static const uint8_t lookup_112[] = {0, 1, 2, 3, 4, 5, 6, 7, 8};
 
@@ -681,7 +681,7 @@ static const uint8_t lookup_114[] = {0, 1, 2};
 static const martlet_field fields_115[] = {  // martletpb.BackupReport
   {1, MARTLET_STRING, 0, 0, NULL, "url", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isUploading", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "latest", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[206], "latest", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "lagMilliseconds", 0},
   {5, MARTLET_STRING, 0, 0, NULL, "failure", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "needsBase", 0},
@@ -689,19 +689,19 @@ static const martlet_field fields_115[] = {  // martletpb.BackupReport
   {8, MARTLET_INT64, 0, 0, NULL, "heldBytesMax", 0},
   {9, MARTLET_UINT64, 0, 0, NULL, "keyFingerprint", 0},
   {10, MARTLET_INT64, 0, 0, NULL, "uploadIntervalMilliseconds", 0},
-  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[206], "verification", 0},
+  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[211], "verification", 0},
   {21, MARTLET_BOOL, 0, 0, NULL, "lacksKey", 0},
   {22, MARTLET_STRING, 0, 0, NULL, "keyProblem", 0},
   {23, MARTLET_BOOL, 0, 0, NULL, "hasWrongTarget", 0},
   {24, MARTLET_BOOL, 0, 0, NULL, "isDisplaced", 0},
   {25, MARTLET_UINT64, 0, 0, NULL, "lostKeyFingerprint", 0},
   {40, MARTLET_STRING, 0, 0, NULL, "renewalFailure", 0},
-  {41, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "earliest", 0},
+  {41, MARTLET_MESSAGE, 0, 0, &martlet_messages[206], "earliest", 0},
 };
 static const uint8_t lookup_115[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 0, 0, 0, 0, 0, 0, 0, 0, 0, 11, 12, 13, 14, 15, 16, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 17, 18};
 
 static const martlet_field fields_116[] = {  // martletpb.BackupVerification
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "position", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[206], "position", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "baseIndex", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "limitation", 0},
@@ -760,97 +760,126 @@ static const martlet_field fields_122[] = {  // martletpb.ChangeOrigin
 };
 static const uint8_t lookup_122[] = {0, 1, 2, 3};
 
-static const martlet_field fields_124[] = {  // martletpb.ClusterReportResponse
+static const martlet_field fields_123[] = {  // martletpb.CheckPasswordRequest
+  {1, MARTLET_STRING, 0, 0, NULL, "user", 0},
+  {2, MARTLET_STRING, 0, 0, NULL, "password", 0},
+};
+static const uint8_t lookup_123[] = {0, 1, 2};
+
+static const martlet_field fields_124[] = {  // martletpb.CheckPasswordResponse
+  {1, MARTLET_BOOL, 0, 0, NULL, "matches", 0},
+  {2, MARTLET_BOOL, 0, 0, NULL, "hasNoPassword", 0},
+};
+static const uint8_t lookup_124[] = {0, 1, 2};
+
+static const martlet_field fields_125[] = {  // martletpb.CheckSettingsRequest
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[198], "settings", 0},
+};
+static const uint8_t lookup_125[] = {0, 1};
+
+static const martlet_field fields_126[] = {  // martletpb.CheckSettingsResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[162], "members", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[127], "settings", 0},
+};
+static const uint8_t lookup_126[] = {0, 1, 2};
+
+static const martlet_field fields_127[] = {  // martletpb.CheckedSetting
+  {1, MARTLET_STRING, 0, 0, NULL, "value", 0},
+  {2, MARTLET_STRING, 0, 0, NULL, "problem", 0},
+};
+static const uint8_t lookup_127[] = {0, 1, 2};
+
+static const martlet_field fields_129[] = {  // martletpb.ClusterReportResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[167], "members", 0},
   {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[4], "alarms", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "featureLevel", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "isManaged", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "isAuthEnabled", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "hasQuorum", 0},
   {8, MARTLET_BOOL, 0, 0, NULL, "awaitsSuccessor", 0},
-  {80, MARTLET_MESSAGE, 1, 0, &martlet_messages[193], "settings", 0},
+  {80, MARTLET_MESSAGE, 1, 0, &martlet_messages[198], "settings", 0},
   {81, MARTLET_BOOL, 0, 0, NULL, "isBackupPaused", 0},
   {90, MARTLET_MESSAGE, 0, 0, &martlet_messages[109], "authorities", 0},
 };
-static const uint8_t lookup_124[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9, 10, 0, 0, 0, 0, 0, 0, 0, 0, 11};
+static const uint8_t lookup_129[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9, 10, 0, 0, 0, 0, 0, 0, 0, 0, 11};
 
-static const martlet_field fields_125[] = {  // martletpb.DescribeChangesRequest
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[136], "changes", 0},
+static const martlet_field fields_130[] = {  // martletpb.DescribeChangesRequest
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[141], "changes", 0},
 };
-static const uint8_t lookup_125[] = {0, 1};
+static const uint8_t lookup_130[] = {0, 1};
 
-static const martlet_field fields_126[] = {  // martletpb.DescribeChangesResponse
+static const martlet_field fields_131[] = {  // martletpb.DescribeChangesResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[122], "origins", 0},
 };
-static const uint8_t lookup_126[] = {0, 1, 2};
+static const uint8_t lookup_131[] = {0, 1, 2};
 
-static const martlet_field fields_127[] = {  // martletpb.DivergenceReport
+static const martlet_field fields_132[] = {  // martletpb.DivergenceReport
   {1, MARTLET_UINT64, 0, 0, NULL, "leaderID", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "description", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "revision", 0},
 };
-static const uint8_t lookup_127[] = {0, 1, 2, 3};
+static const uint8_t lookup_132[] = {0, 1, 2, 3};
 
-static const martlet_field fields_128[] = {  // martletpb.EffectiveSetting
+static const martlet_field fields_133[] = {  // martletpb.EffectiveSetting
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "value", 0},
   {3, MARTLET_ENUM, 0, 0, NULL, "source", 0},
   {4, MARTLET_BOOL, 0, 0, NULL, "overrides", 0},
   {5, MARTLET_STRING, 0, 0, NULL, "problem", 0},
 };
-static const uint8_t lookup_128[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_133[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_129[] = {  // martletpb.HandshakeFailure
+static const martlet_field fields_134[] = {  // martletpb.HandshakeFailure
   {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "failure", 0},
 };
-static const uint8_t lookup_129[] = {0, 1, 2};
+static const uint8_t lookup_134[] = {0, 1, 2};
 
-static const martlet_field fields_130[] = {  // martletpb.InviteRequest
+static const martlet_field fields_135[] = {  // martletpb.InviteRequest
   {1, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
 };
-static const uint8_t lookup_130[] = {0, 1, 2};
+static const uint8_t lookup_135[] = {0, 1, 2};
 
-static const martlet_field fields_131[] = {  // martletpb.InviteResponse
+static const martlet_field fields_136[] = {  // martletpb.InviteResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "token", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "expires", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
 };
-static const uint8_t lookup_131[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_136[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_132[] = {  // martletpb.IssueCertificateRequest
+static const martlet_field fields_137[] = {  // martletpb.IssueCertificateRequest
   {1, MARTLET_STRING, 0, 0, NULL, "user", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "publicKey", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
   {4, MARTLET_BOOL, 0, 0, NULL, "forbidsRenewal", 0},
 };
-static const uint8_t lookup_132[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_137[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_133[] = {  // martletpb.IssueCertificateResponse
+static const martlet_field fields_138[] = {  // martletpb.IssueCertificateResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "authority", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "expires", 0},
   {5, MARTLET_STRING, 0, 0, NULL, "serial", 0},
 };
-static const uint8_t lookup_133[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_138[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_134[] = {  // martletpb.JoinRequest
+static const martlet_field fields_139[] = {  // martletpb.JoinRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "secret", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "peerURL", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "probe", 0},
-  {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[153], "credentials", 0},
+  {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[158], "credentials", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "hasEncryptionKey", 0},
   {7, MARTLET_UINT64, 0, 0, NULL, "adoptedID", 0},
 };
-static const uint8_t lookup_134[] = {0, 1, 2, 3, 4, 5, 6, 7};
+static const uint8_t lookup_139[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_135[] = {  // martletpb.JoinResponse
+static const martlet_field fields_140[] = {  // martletpb.JoinResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[70], "members", 0},
@@ -858,17 +887,17 @@ static const martlet_field fields_135[] = {  // martletpb.JoinResponse
   {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[106], "clientAuthority", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "certificateSeconds", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
-  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[152], "credentials", 0},
+  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[157], "credentials", 0},
 };
-static const uint8_t lookup_135[] = {0, 1, 2, 3, 4, 5, 6, 7, 8};
+static const uint8_t lookup_140[] = {0, 1, 2, 3, 4, 5, 6, 7, 8};
 
-static const martlet_field fields_136[] = {  // martletpb.KeyChange
+static const martlet_field fields_141[] = {  // martletpb.KeyChange
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "revision", 0},
 };
-static const uint8_t lookup_136[] = {0, 1, 2};
+static const uint8_t lookup_141[] = {0, 1, 2};
 
-static const martlet_field fields_137[] = {  // martletpb.Limit
+static const martlet_field fields_142[] = {  // martletpb.Limit
   {1, MARTLET_ENUM, 0, 0, NULL, "subject", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "bytes", 0},
@@ -879,10 +908,10 @@ static const martlet_field fields_137[] = {  // martletpb.Limit
   {8, MARTLET_INT64, 0, 0, NULL, "writeRate", 0},
   {9, MARTLET_INT64, 0, 0, NULL, "leases", 0},
 };
-static const uint8_t lookup_137[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
+static const uint8_t lookup_142[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
 
-static const martlet_field fields_138[] = {  // martletpb.LimitUse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[137], "limit", 0},
+static const martlet_field fields_143[] = {  // martletpb.LimitUse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[142], "limit", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "bytes", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "keys", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "rate", 0},
@@ -893,56 +922,56 @@ static const martlet_field fields_138[] = {  // martletpb.LimitUse
   {9, MARTLET_INT64, 0, 0, NULL, "leases", 0},
   {10, MARTLET_INT64, 0, 0, NULL, "historyBytes", 0},
 };
-static const uint8_t lookup_138[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10};
+static const uint8_t lookup_143[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10};
 
-static const martlet_field fields_139[] = {  // martletpb.LinkReport
+static const martlet_field fields_144[] = {  // martletpb.LinkReport
   {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[202], "roundTrips", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[207], "roundTrips", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "failure", 0},
 };
-static const uint8_t lookup_139[] = {0, 1, 2, 3};
+static const uint8_t lookup_144[] = {0, 1, 2, 3};
 
-static const martlet_field fields_141[] = {  // martletpb.ListCertificatesResponse
+static const martlet_field fields_146[] = {  // martletpb.ListCertificatesResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "certificates", 0},
 };
-static const uint8_t lookup_141[] = {0, 1, 2};
+static const uint8_t lookup_146[] = {0, 1, 2};
 
-static const martlet_field fields_142[] = {  // martletpb.ListLimitsRequest
+static const martlet_field fields_147[] = {  // martletpb.ListLimitsRequest
   {1, MARTLET_BYTES, 1, 0, NULL, "keys", 0},
 };
-static const uint8_t lookup_142[] = {0, 1};
+static const uint8_t lookup_147[] = {0, 1};
 
-static const martlet_field fields_143[] = {  // martletpb.ListLimitsResponse
+static const martlet_field fields_148[] = {  // martletpb.ListLimitsResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[138], "limits", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[161], "missing", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[143], "limits", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[166], "missing", 0},
 };
-static const uint8_t lookup_143[] = {0, 1, 2, 3};
+static const uint8_t lookup_148[] = {0, 1, 2, 3};
 
-static const martlet_field fields_145[] = {  // martletpb.ListSettingsResponse
+static const martlet_field fields_150[] = {  // martletpb.ListSettingsResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[193], "settings", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[156], "members", 0},
-  {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[161], "missing", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[198], "settings", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[161], "members", 0},
+  {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[166], "missing", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "isBackupPaused", 0},
 };
-static const uint8_t lookup_145[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_150[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_147[] = {  // martletpb.ListTokensResponse
+static const martlet_field fields_152[] = {  // martletpb.ListTokensResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[203], "tokens", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[208], "tokens", 0},
 };
-static const uint8_t lookup_147[] = {0, 1, 2};
+static const uint8_t lookup_152[] = {0, 1, 2};
 
-static const martlet_field fields_148[] = {  // martletpb.ListedMember
+static const martlet_field fields_153[] = {  // martletpb.ListedMember
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[70], "member", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "reservedName", 0},
 };
-static const uint8_t lookup_148[] = {0, 1, 2, 3};
+static const uint8_t lookup_153[] = {0, 1, 2, 3};
 
-static const martlet_field fields_149[] = {  // martletpb.LoadRow
+static const martlet_field fields_154[] = {  // martletpb.LoadRow
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "requests", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "writes", 0},
@@ -955,25 +984,25 @@ static const martlet_field fields_149[] = {  // martletpb.LoadRow
   {10, MARTLET_INT64, 0, 0, NULL, "requestsError", 0},
   {11, MARTLET_INT64, 0, 0, NULL, "leases", 0},
 };
-static const uint8_t lookup_149[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11};
+static const uint8_t lookup_154[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11};
 
-static const martlet_field fields_150[] = {  // martletpb.LoggedWarning
+static const martlet_field fields_155[] = {  // martletpb.LoggedWarning
   {1, MARTLET_STRING, 0, 0, NULL, "message", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "level", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "firstTime", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "lastTime", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "count", 0},
 };
-static const uint8_t lookup_150[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_155[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_151[] = {  // martletpb.MemberCopy
+static const martlet_field fields_156[] = {  // martletpb.MemberCopy
   {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "host", 0},
   {3, MARTLET_STRING, 1, 0, NULL, "peerURLs", 0},
 };
-static const uint8_t lookup_151[] = {0, 1, 2, 3};
+static const uint8_t lookup_156[] = {0, 1, 2, 3};
 
-static const martlet_field fields_152[] = {  // martletpb.MemberCredentials
+static const martlet_field fields_157[] = {  // martletpb.MemberCredentials
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[112], "authorities", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[108], "keys", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "peerCertificate", 0},
@@ -981,21 +1010,21 @@ static const martlet_field fields_152[] = {  // martletpb.MemberCredentials
   {5, MARTLET_STRING, 0, 0, NULL, "peerKey", 0},
   {6, MARTLET_STRING, 0, 0, NULL, "serverKey", 0},
 };
-static const uint8_t lookup_152[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_157[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_153[] = {  // martletpb.MemberCredentialsRequest
+static const martlet_field fields_158[] = {  // martletpb.MemberCredentialsRequest
   {1, MARTLET_STRING, 1, 0, NULL, "hosts", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "peerPublicKey", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "serverPublicKey", 0},
 };
-static const uint8_t lookup_153[] = {0, 1, 2, 3};
+static const uint8_t lookup_158[] = {0, 1, 2, 3};
 
-static const martlet_field fields_154[] = {  // martletpb.MemberGroup
+static const martlet_field fields_159[] = {  // martletpb.MemberGroup
   {1, MARTLET_UINT64, 1, 0, NULL, "memberIDs", 0},
 };
-static const uint8_t lookup_154[] = {0, 1};
+static const uint8_t lookup_159[] = {0, 1};
 
-static const martlet_field fields_155[] = {  // martletpb.MemberReport
+static const martlet_field fields_160[] = {  // martletpb.MemberReport
   {1, MARTLET_UINT64, 0, 0, NULL, "leaderID", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "raftTerm", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "appliedIndex", 0},
@@ -1012,52 +1041,52 @@ static const martlet_field fields_155[] = {  // martletpb.MemberReport
   {14, MARTLET_STRING, 0, 0, NULL, "dataDirectory", 0},
   {15, MARTLET_STRING, 0, 0, NULL, "autoCompactionMode", 0},
   {16, MARTLET_MESSAGE, 0, 0, &martlet_messages[115], "backup", 0},
-  {17, MARTLET_MESSAGE, 0, 0, &martlet_messages[198], "standby", 0},
+  {17, MARTLET_MESSAGE, 0, 0, &martlet_messages[203], "standby", 0},
   {18, MARTLET_INT64, 0, 0, NULL, "auditLostLines", 0},
   {19, MARTLET_STRING, 0, 0, NULL, "auditFailure", 0},
   {40, MARTLET_STRING, 1, 0, NULL, "advertisedPeerURLs", 0},
-  {41, MARTLET_MESSAGE, 1, 0, &martlet_messages[151], "copies", 0},
+  {41, MARTLET_MESSAGE, 1, 0, &martlet_messages[156], "copies", 0},
   {42, MARTLET_INT64, 0, 0, NULL, "recordedTime", 0},
   {43, MARTLET_STRING, 0, 0, NULL, "encryptionKeyFile", 0},
   {44, MARTLET_STRING, 0, 0, NULL, "logDirectory", 0},
   {45, MARTLET_BOOL, 0, 0, NULL, "runsInPod", 0},
   {46, MARTLET_STRING, 1, 0, NULL, "unservedClientURLs", 0},
   {50, MARTLET_STRING, 0, 0, NULL, "auditRotationFailure", 0},
-  {51, MARTLET_MESSAGE, 0, 0, &martlet_messages[183], "safeguards", 0},
-  {60, MARTLET_MESSAGE, 0, 0, &martlet_messages[160], "mismatch", 0},
+  {51, MARTLET_MESSAGE, 0, 0, &martlet_messages[188], "safeguards", 0},
+  {60, MARTLET_MESSAGE, 0, 0, &martlet_messages[165], "mismatch", 0},
   {61, MARTLET_UINT64, 1, 0, NULL, "uncomparedIDs", 0},
-  {70, MARTLET_MESSAGE, 0, 0, &martlet_messages[127], "divergence", 0},
-  {71, MARTLET_MESSAGE, 1, 0, &martlet_messages[186], "keptFiles", 0},
-  {80, MARTLET_MESSAGE, 0, 0, &martlet_messages[156], "settings", 0},
+  {70, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "divergence", 0},
+  {71, MARTLET_MESSAGE, 1, 0, &martlet_messages[191], "keptFiles", 0},
+  {80, MARTLET_MESSAGE, 0, 0, &martlet_messages[161], "settings", 0},
   {90, MARTLET_MESSAGE, 1, 0, &martlet_messages[121], "certificateUses", 0},
   {91, MARTLET_STRING, 0, 0, NULL, "credentialsFailure", 0},
-  {100, MARTLET_MESSAGE, 1, 0, &martlet_messages[163], "operations", 0},
-  {110, MARTLET_MESSAGE, 0, 0, &martlet_messages[159], "memory", 0},
+  {100, MARTLET_MESSAGE, 1, 0, &martlet_messages[168], "operations", 0},
+  {110, MARTLET_MESSAGE, 0, 0, &martlet_messages[164], "memory", 0},
   {111, MARTLET_UINT64, 0, 0, NULL, "recentCrashes", 0},
-  {112, MARTLET_MESSAGE, 1, 0, &martlet_messages[129], "handshakeFailures", 0},
+  {112, MARTLET_MESSAGE, 1, 0, &martlet_messages[134], "handshakeFailures", 0},
   {113, MARTLET_STRING, 1, 0, NULL, "failingTasks", 0},
-  {120, MARTLET_MESSAGE, 0, 0, &martlet_messages[197], "space", 0},
-  {121, MARTLET_MESSAGE, 0, 0, &martlet_messages[166], "progress", 0},
-  {122, MARTLET_MESSAGE, 1, 0, &martlet_messages[150], "recentWarnings", 0},
+  {120, MARTLET_MESSAGE, 0, 0, &martlet_messages[202], "space", 0},
+  {121, MARTLET_MESSAGE, 0, 0, &martlet_messages[171], "progress", 0},
+  {122, MARTLET_MESSAGE, 1, 0, &martlet_messages[155], "recentWarnings", 0},
   {123, MARTLET_STRING, 0, 0, NULL, "missingFile", 0},
 };
-static const uint8_t lookup_155[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 20, 21, 22, 23, 24, 25, 26, 0, 0, 0, 27, 28, 0, 0, 0, 0, 0, 0, 0, 0, 29, 30, 0, 0, 0, 0, 0, 0, 0, 0, 31, 32, 0, 0, 0, 0, 0, 0, 0, 0, 33, 0, 0, 0, 0, 0, 0, 0, 0, 0, 34, 35, 0, 0, 0, 0, 0, 0, 0, 0, 36, 0, 0, 0, 0, 0, 0, 0, 0, 0, 37, 38, 39, 40, 0, 0, 0, 0, 0, 0, 41, 42, 43, 44};
+static const uint8_t lookup_160[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 20, 21, 22, 23, 24, 25, 26, 0, 0, 0, 27, 28, 0, 0, 0, 0, 0, 0, 0, 0, 29, 30, 0, 0, 0, 0, 0, 0, 0, 0, 31, 32, 0, 0, 0, 0, 0, 0, 0, 0, 33, 0, 0, 0, 0, 0, 0, 0, 0, 0, 34, 35, 0, 0, 0, 0, 0, 0, 0, 0, 36, 0, 0, 0, 0, 0, 0, 0, 0, 0, 37, 38, 39, 40, 0, 0, 0, 0, 0, 0, 41, 42, 43, 44};
 
-static const martlet_field fields_156[] = {  // martletpb.MemberSettings
+static const martlet_field fields_161[] = {  // martletpb.MemberSettings
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "name", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[128], "values", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[133], "values", 0},
   {4, MARTLET_STRING, 1, 0, NULL, "directories", 0},
 };
-static const uint8_t lookup_156[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_161[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_158[] = {  // martletpb.MembersListResponse
+static const martlet_field fields_163[] = {  // martletpb.MembersListResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[148], "members", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[153], "members", 0},
 };
-static const uint8_t lookup_158[] = {0, 1, 2};
+static const uint8_t lookup_163[] = {0, 1, 2};
 
-static const martlet_field fields_159[] = {  // martletpb.MemoryReport
+static const martlet_field fields_164[] = {  // martletpb.MemoryReport
   {1, MARTLET_INT64, 0, 0, NULL, "limitBytes", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "anonymousBytes", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "mappedBytes", 0},
@@ -1069,29 +1098,29 @@ static const martlet_field fields_159[] = {  // martletpb.MemoryReport
   {9, MARTLET_INT64, 0, 0, NULL, "clientBytes", 0},
   {10, MARTLET_UINT64, 0, 0, NULL, "closedConnections", 0},
 };
-static const uint8_t lookup_159[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10};
+static const uint8_t lookup_164[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10};
 
-static const martlet_field fields_160[] = {  // martletpb.MismatchReport
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[154], "groups", 0},
+static const martlet_field fields_165[] = {  // martletpb.MismatchReport
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[159], "groups", 0},
   {2, MARTLET_UINT64, 1, 0, NULL, "awaitedIDs", 0},
   {3, MARTLET_UINT64, 1, 0, NULL, "copyIDs", 0},
   {4, MARTLET_UINT64, 1, 0, NULL, "outvotedIDs", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "revision", 0},
 };
-static const uint8_t lookup_160[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_165[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_161[] = {  // martletpb.MissingMember
+static const martlet_field fields_166[] = {  // martletpb.MissingMember
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "reason", 0},
 };
-static const uint8_t lookup_161[] = {0, 1, 2, 3};
+static const uint8_t lookup_166[] = {0, 1, 2, 3};
 
-static const martlet_field fields_162[] = {  // martletpb.ObservedMember
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[148], "listed", 0},
+static const martlet_field fields_167[] = {  // martletpb.ObservedMember
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[153], "listed", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isReachable", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[155], "report", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[160], "report", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "failure", 0},
   {5, MARTLET_INT64, 0, 0, NULL, "unreachableSeconds", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "wasNeverReached", 0},
@@ -1100,53 +1129,53 @@ static const martlet_field fields_162[] = {  // martletpb.ObservedMember
   {9, MARTLET_STRING, 0, 0, NULL, "failureKind", 0},
   {10, MARTLET_UINT64, 0, 0, NULL, "recentStarts", 0},
 };
-static const uint8_t lookup_162[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10};
+static const uint8_t lookup_167[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10};
 
-static const martlet_field fields_163[] = {  // martletpb.OperationReport
+static const martlet_field fields_168[] = {  // martletpb.OperationReport
   {1, MARTLET_STRING, 0, 0, NULL, "kind", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "percent", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "seconds", 0},
 };
-static const uint8_t lookup_163[] = {0, 1, 2, 3};
+static const uint8_t lookup_168[] = {0, 1, 2, 3};
 
-static const martlet_field fields_166[] = {  // martletpb.ProgressReport
+static const martlet_field fields_171[] = {  // martletpb.ProgressReport
   {1, MARTLET_STRING, 0, 0, NULL, "readiness", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "hasRead", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[202], "syncs", 0},
-  {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[202], "schedulingDelays", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[207], "syncs", 0},
+  {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[207], "schedulingDelays", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "timeouts", 0},
-  {6, MARTLET_MESSAGE, 1, 0, &martlet_messages[139], "links", 0},
+  {6, MARTLET_MESSAGE, 1, 0, &martlet_messages[144], "links", 0},
 };
-static const uint8_t lookup_166[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_171[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_167[] = {  // martletpb.PromoteRequest
+static const martlet_field fields_172[] = {  // martletpb.PromoteRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "force", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "keepRevision", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "allowRunningPrimary", 0},
 };
-static const uint8_t lookup_167[] = {0, 1, 2, 3};
+static const uint8_t lookup_172[] = {0, 1, 2, 3};
 
-static const martlet_field fields_168[] = {  // martletpb.PromoteResponse
+static const martlet_field fields_173[] = {  // martletpb.PromoteResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[198], "report", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[203], "report", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "revision", 0},
 };
-static const uint8_t lookup_168[] = {0, 1, 2, 3};
+static const uint8_t lookup_173[] = {0, 1, 2, 3};
 
-static const martlet_field fields_169[] = {  // martletpb.RecoveryKey
+static const martlet_field fields_174[] = {  // martletpb.RecoveryKey
   {1, MARTLET_BYTES, 0, 0, NULL, "publicKey", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[104], "actor", 0},
 };
-static const uint8_t lookup_169[] = {0, 1, 2, 3};
+static const uint8_t lookup_174[] = {0, 1, 2, 3};
 
-static const martlet_field fields_170[] = {  // martletpb.RenewCertificateRequest
+static const martlet_field fields_175[] = {  // martletpb.RenewCertificateRequest
   {1, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "force", 0},
 };
-static const uint8_t lookup_170[] = {0, 1, 2};
+static const uint8_t lookup_175[] = {0, 1, 2};
 
-static const martlet_field fields_171[] = {  // martletpb.RenewCertificateResponse
+static const martlet_field fields_176[] = {  // martletpb.RenewCertificateResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "authority", 0},
@@ -1154,45 +1183,45 @@ static const martlet_field fields_171[] = {  // martletpb.RenewCertificateRespon
   {5, MARTLET_INT64, 0, 0, NULL, "expires", 0},
   {6, MARTLET_STRING, 0, 0, NULL, "serial", 0},
 };
-static const uint8_t lookup_171[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_176[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_172[] = {  // martletpb.ResolveMismatchRequest
+static const martlet_field fields_177[] = {  // martletpb.ResolveMismatchRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "keptID", 0},
 };
-static const uint8_t lookup_172[] = {0, 1};
+static const uint8_t lookup_177[] = {0, 1};
 
-static const martlet_field fields_173[] = {  // martletpb.ResolveMismatchResponse
+static const martlet_field fields_178[] = {  // martletpb.ResolveMismatchResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_UINT64, 1, 0, NULL, "replacedIDs", 0},
 };
-static const uint8_t lookup_173[] = {0, 1, 2};
+static const uint8_t lookup_178[] = {0, 1, 2};
 
-static const martlet_field fields_174[] = {  // martletpb.RetireAuthoritiesRequest
+static const martlet_field fields_179[] = {  // martletpb.RetireAuthoritiesRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "force", 0},
 };
-static const uint8_t lookup_174[] = {0, 1};
+static const uint8_t lookup_179[] = {0, 1};
 
-static const martlet_field fields_175[] = {  // martletpb.RetireAuthoritiesResponse
+static const martlet_field fields_180[] = {  // martletpb.RetireAuthoritiesResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "authority", 0},
   {3, MARTLET_STRING, 1, 0, NULL, "excluded", 0},
 };
-static const uint8_t lookup_175[] = {0, 1, 2, 3};
+static const uint8_t lookup_180[] = {0, 1, 2, 3};
 
-static const martlet_field fields_176[] = {  // martletpb.RevisionAtRequest
+static const martlet_field fields_181[] = {  // martletpb.RevisionAtRequest
   {1, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "serializable", 0},
 };
-static const uint8_t lookup_176[] = {0, 1, 2};
+static const uint8_t lookup_181[] = {0, 1, 2};
 
-static const martlet_field fields_177[] = {  // martletpb.RevisionAtResponse
+static const martlet_field fields_182[] = {  // martletpb.RevisionAtResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "revision", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "earliestTime", 0},
 };
-static const uint8_t lookup_177[] = {0, 1, 2, 3};
+static const uint8_t lookup_182[] = {0, 1, 2, 3};
 
-static const martlet_field fields_178[] = {  // martletpb.RevokeRequest
+static const martlet_field fields_183[] = {  // martletpb.RevokeRequest
   {1, MARTLET_STRING, 0, 0, NULL, "serial", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "user", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
@@ -1200,113 +1229,113 @@ static const martlet_field fields_178[] = {  // martletpb.RevokeRequest
   {5, MARTLET_BOOL, 0, 0, NULL, "allTokens", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "dryRun", 0},
 };
-static const uint8_t lookup_178[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_183[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_179[] = {  // martletpb.RevokeResponse
+static const martlet_field fields_184[] = {  // martletpb.RevokeResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "certificates", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[203], "tokens", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[208], "tokens", 0},
   {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "derivedCertificates", 0},
-  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[203], "usedTokens", 0},
+  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[208], "usedTokens", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "includesCaller", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "includesRecoveryKey", 0},
 };
-static const uint8_t lookup_179[] = {0, 1, 2, 3, 4, 5, 6, 7};
+static const uint8_t lookup_184[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_180[] = {  // martletpb.RotateAuthoritiesRequest
+static const martlet_field fields_185[] = {  // martletpb.RotateAuthoritiesRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "isUrgent", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "publicKey", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "recoveryPublicKey", 0},
 };
-static const uint8_t lookup_180[] = {0, 1, 2, 3};
+static const uint8_t lookup_185[] = {0, 1, 2, 3};
 
-static const martlet_field fields_181[] = {  // martletpb.RotateAuthoritiesResponse
+static const martlet_field fields_186[] = {  // martletpb.RotateAuthoritiesResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "generation", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "authority", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "hasDiscardedRecoveryKey", 0},
 };
-static const uint8_t lookup_181[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_186[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_182[] = {  // martletpb.SafeguardFlag
+static const martlet_field fields_187[] = {  // martletpb.SafeguardFlag
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "value", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "digest", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "issued", 0},
   {5, MARTLET_INT64, 0, 0, NULL, "revokedCount", 0},
 };
-static const uint8_t lookup_182[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_187[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_183[] = {  // martletpb.SafeguardsReport
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[182], "flags", 0},
+static const martlet_field fields_188[] = {  // martletpb.SafeguardsReport
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[187], "flags", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "reloadFailure", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "keyFailure", 0},
   {4, MARTLET_STRING, 1, 0, NULL, "plainFiles", 0},
 };
-static const uint8_t lookup_183[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_188[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_185[] = {  // martletpb.ScrubResponse
+static const martlet_field fields_190[] = {  // martletpb.ScrubResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "verifiedBytes", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "damage", 0},
 };
-static const uint8_t lookup_185[] = {0, 1, 2, 3};
+static const uint8_t lookup_190[] = {0, 1, 2, 3};
 
-static const martlet_field fields_186[] = {  // martletpb.SetAsideReport
+static const martlet_field fields_191[] = {  // martletpb.SetAsideReport
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "reason", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "exposesData", 0},
 };
-static const uint8_t lookup_186[] = {0, 1, 2, 3};
+static const uint8_t lookup_191[] = {0, 1, 2, 3};
 
-static const martlet_field fields_187[] = {  // martletpb.SetLimitRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[137], "limit", 0},
+static const martlet_field fields_192[] = {  // martletpb.SetLimitRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[142], "limit", 0},
 };
-static const uint8_t lookup_187[] = {0, 1};
+static const uint8_t lookup_192[] = {0, 1};
 
-static const martlet_field fields_188[] = {  // martletpb.SetLimitResponse
+static const martlet_field fields_193[] = {  // martletpb.SetLimitResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[137], "limit", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[142], "limit", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "existed", 0},
 };
-static const uint8_t lookup_188[] = {0, 1, 2, 3};
+static const uint8_t lookup_193[] = {0, 1, 2, 3};
 
-static const martlet_field fields_189[] = {  // martletpb.SetRecoveryKeyRequest
+static const martlet_field fields_194[] = {  // martletpb.SetRecoveryKeyRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "publicKey", 0},
 };
-static const uint8_t lookup_189[] = {0, 1};
+static const uint8_t lookup_194[] = {0, 1};
 
-static const martlet_field fields_190[] = {  // martletpb.SetRecoveryKeyResponse
+static const martlet_field fields_195[] = {  // martletpb.SetRecoveryKeyResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
-static const uint8_t lookup_190[] = {0, 1};
+static const uint8_t lookup_195[] = {0, 1};
 
-static const martlet_field fields_191[] = {  // martletpb.SetSettingRequest
+static const martlet_field fields_196[] = {  // martletpb.SetSettingRequest
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "value", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "skipsChecks", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "flagOwner", 0},
 };
-static const uint8_t lookup_191[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_196[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_192[] = {  // martletpb.SetSettingResponse
+static const martlet_field fields_197[] = {  // martletpb.SetSettingResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[193], "setting", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[198], "setting", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "previousValue", 0},
 };
-static const uint8_t lookup_192[] = {0, 1, 2, 3};
+static const uint8_t lookup_197[] = {0, 1, 2, 3};
 
-static const martlet_field fields_193[] = {  // martletpb.Setting
+static const martlet_field fields_198[] = {  // martletpb.Setting
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "value", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "author", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "flagOwner", 0},
 };
-static const uint8_t lookup_193[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_198[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_194[] = {  // martletpb.SlowCall
+static const martlet_field fields_199[] = {  // martletpb.SlowCall
   {1, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "member", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "user", 0},
@@ -1321,22 +1350,22 @@ static const martlet_field fields_194[] = {  // martletpb.SlowCall
   {12, MARTLET_INT64, 0, 0, NULL, "nanoseconds", 0},
   {13, MARTLET_MESSAGE, 1, 0, &martlet_messages[117], "phases", 0},
 };
-static const uint8_t lookup_194[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
+static const uint8_t lookup_199[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
 
-static const martlet_field fields_195[] = {  // martletpb.SlowRequest
+static const martlet_field fields_200[] = {  // martletpb.SlowRequest
   {1, MARTLET_INT64, 0, 0, NULL, "limit", 0},
 };
-static const uint8_t lookup_195[] = {0, 1};
+static const uint8_t lookup_200[] = {0, 1};
 
-static const martlet_field fields_196[] = {  // martletpb.SlowResponse
+static const martlet_field fields_201[] = {  // martletpb.SlowResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[194], "calls", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[161], "missing", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[199], "calls", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[166], "missing", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "thresholdNanoseconds", 0},
 };
-static const uint8_t lookup_196[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_201[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_197[] = {  // martletpb.SpaceReport
+static const martlet_field fields_202[] = {  // martletpb.SpaceReport
   {1, MARTLET_INT64, 0, 0, NULL, "liveBytes", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "historyBytes", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "liveMemoryBytes", 0},
@@ -1345,12 +1374,12 @@ static const martlet_field fields_197[] = {  // martletpb.SpaceReport
   {6, MARTLET_INT64, 0, 0, NULL, "memoryBytesMax", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "isMemoryFull", 0},
 };
-static const uint8_t lookup_197[] = {0, 1, 2, 3, 4, 5, 6, 7};
+static const uint8_t lookup_202[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_198[] = {  // martletpb.StandbyReport
+static const martlet_field fields_203[] = {  // martletpb.StandbyReport
   {1, MARTLET_STRING, 0, 0, NULL, "url", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "applied", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "available", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[206], "applied", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[206], "available", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "listedMillisecondsAgo", 0},
   {5, MARTLET_STRING, 0, 0, NULL, "failure", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "pollIntervalMilliseconds", 0},
@@ -1358,15 +1387,15 @@ static const martlet_field fields_198[] = {  // martletpb.StandbyReport
   {8, MARTLET_BOOL, 0, 0, NULL, "needsReload", 0},
   {40, MARTLET_STRING, 0, 0, NULL, "renewalFailure", 0},
 };
-static const uint8_t lookup_198[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9};
+static const uint8_t lookup_203[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9};
 
-static const martlet_field fields_200[] = {  // martletpb.StandbyStatusResponse
+static const martlet_field fields_205[] = {  // martletpb.StandbyStatusResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[198], "report", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[203], "report", 0},
 };
-static const uint8_t lookup_200[] = {0, 1, 2};
+static const uint8_t lookup_205[] = {0, 1, 2};
 
-static const martlet_field fields_201[] = {  // martletpb.StreamPosition
+static const martlet_field fields_206[] = {  // martletpb.StreamPosition
   {1, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "term", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "revision", 0},
@@ -1374,18 +1403,18 @@ static const martlet_field fields_201[] = {  // martletpb.StreamPosition
   {5, MARTLET_UINT64, 0, 0, NULL, "hash", 0},
   {6, MARTLET_INT64, 1, 0, NULL, "clockSetbacks", 0},
 };
-static const uint8_t lookup_201[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_206[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_202[] = {  // martletpb.Timings
+static const martlet_field fields_207[] = {  // martletpb.Timings
   {1, MARTLET_UINT64, 0, 0, NULL, "count", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "totalMicroseconds", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "maxMicroseconds", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "slowCount", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "slowMicroseconds", 0},
 };
-static const uint8_t lookup_202[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_207[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_203[] = {  // martletpb.TokenRecord
+static const martlet_field fields_208[] = {  // martletpb.TokenRecord
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "issued", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "expires", 0},
@@ -1396,43 +1425,43 @@ static const martlet_field fields_203[] = {  // martletpb.TokenRecord
   {8, MARTLET_BOOL, 0, 0, NULL, "isUsed", 0},
   {9, MARTLET_STRING, 0, 0, NULL, "member", 0},
 };
-static const uint8_t lookup_203[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
+static const uint8_t lookup_208[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
 
-static const martlet_field fields_204[] = {  // martletpb.TopRequest
+static const martlet_field fields_209[] = {  // martletpb.TopRequest
   {1, MARTLET_ENUM, 0, 0, NULL, "by", 0},
   {2, MARTLET_ENUM, 0, 0, NULL, "order", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "limit", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "depth", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "combined", 0},
 };
-static const uint8_t lookup_204[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_209[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_205[] = {  // martletpb.TopResponse
+static const martlet_field fields_210[] = {  // martletpb.TopResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[149], "rows", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[149], "total", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[154], "rows", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[154], "total", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "windowMilliseconds", 0},
-  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[161], "missing", 0},
+  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[166], "missing", 0},
 };
-static const uint8_t lookup_205[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_210[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_206[] = {  // martletpb.VerificationReport
+static const martlet_field fields_211[] = {  // martletpb.VerificationReport
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[116], "last", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "ageMilliseconds", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "intervalMilliseconds", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "doubt", 0},
   {5, MARTLET_UINT32, 0, 0, NULL, "failures", 0},
 };
-static const uint8_t lookup_206[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_211[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_207[] = {  // mvccpb.Event
+static const martlet_field fields_212[] = {  // mvccpb.Event
   {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[208], "kv", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[208], "prevKv", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[213], "kv", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[213], "prevKv", 0},
 };
-static const uint8_t lookup_207[] = {0, 1, 2, 3};
+static const uint8_t lookup_212[] = {0, 1, 2, 3};
 
-static const martlet_field fields_208[] = {  // mvccpb.KeyValue
+static const martlet_field fields_213[] = {  // mvccpb.KeyValue
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "createRevision", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "modRevision", 0},
@@ -1440,86 +1469,86 @@ static const martlet_field fields_208[] = {  // mvccpb.KeyValue
   {5, MARTLET_BYTES, 0, 0, NULL, "value", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_208[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_213[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_209[] = {  // v3electionpb.CampaignRequest
+static const martlet_field fields_214[] = {  // v3electionpb.CampaignRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "lease", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "value", 0},
 };
-static const uint8_t lookup_209[] = {0, 1, 2, 3};
+static const uint8_t lookup_214[] = {0, 1, 2, 3};
 
-static const martlet_field fields_210[] = {  // v3electionpb.CampaignResponse
+static const martlet_field fields_215[] = {  // v3electionpb.CampaignResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[211], "leader", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[216], "leader", 0},
 };
-static const uint8_t lookup_210[] = {0, 1, 2};
+static const uint8_t lookup_215[] = {0, 1, 2};
 
-static const martlet_field fields_211[] = {  // v3electionpb.LeaderKey
+static const martlet_field fields_216[] = {  // v3electionpb.LeaderKey
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "rev", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_211[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_216[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_212[] = {  // v3electionpb.LeaderRequest
+static const martlet_field fields_217[] = {  // v3electionpb.LeaderRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
-};
-static const uint8_t lookup_212[] = {0, 1};
-
-static const martlet_field fields_213[] = {  // v3electionpb.LeaderResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[208], "kv", 0},
-};
-static const uint8_t lookup_213[] = {0, 1, 2};
-
-static const martlet_field fields_214[] = {  // v3electionpb.ProclaimRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[211], "leader", 0},
-  {2, MARTLET_BYTES, 0, 0, NULL, "value", 0},
-};
-static const uint8_t lookup_214[] = {0, 1, 2};
-
-static const martlet_field fields_215[] = {  // v3electionpb.ProclaimResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-};
-static const uint8_t lookup_215[] = {0, 1};
-
-static const martlet_field fields_216[] = {  // v3electionpb.ResignRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[211], "leader", 0},
-};
-static const uint8_t lookup_216[] = {0, 1};
-
-static const martlet_field fields_217[] = {  // v3electionpb.ResignResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
 static const uint8_t lookup_217[] = {0, 1};
 
-static const martlet_field fields_218[] = {  // v3lockpb.LockRequest
-  {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
-  {2, MARTLET_INT64, 0, 0, NULL, "lease", 0},
+static const martlet_field fields_218[] = {  // v3electionpb.LeaderResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[213], "kv", 0},
 };
 static const uint8_t lookup_218[] = {0, 1, 2};
 
-static const martlet_field fields_219[] = {  // v3lockpb.LockResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
-  {2, MARTLET_BYTES, 0, 0, NULL, "key", 0},
+static const martlet_field fields_219[] = {  // v3electionpb.ProclaimRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[216], "leader", 0},
+  {2, MARTLET_BYTES, 0, 0, NULL, "value", 0},
 };
 static const uint8_t lookup_219[] = {0, 1, 2};
 
-static const martlet_field fields_220[] = {  // v3lockpb.UnlockRequest
-  {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
+static const martlet_field fields_220[] = {  // v3electionpb.ProclaimResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
 static const uint8_t lookup_220[] = {0, 1};
 
-static const martlet_field fields_221[] = {  // v3lockpb.UnlockResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+static const martlet_field fields_221[] = {  // v3electionpb.ResignRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[216], "leader", 0},
 };
 static const uint8_t lookup_221[] = {0, 1};
 
-const unsigned martlet_message_count = 222;
+static const martlet_field fields_222[] = {  // v3electionpb.ResignResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+};
+static const uint8_t lookup_222[] = {0, 1};
 
-const martlet_message martlet_messages[222] = {
+static const martlet_field fields_223[] = {  // v3lockpb.LockRequest
+  {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
+  {2, MARTLET_INT64, 0, 0, NULL, "lease", 0},
+};
+static const uint8_t lookup_223[] = {0, 1, 2};
+
+static const martlet_field fields_224[] = {  // v3lockpb.LockResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_BYTES, 0, 0, NULL, "key", 0},
+};
+static const uint8_t lookup_224[] = {0, 1, 2};
+
+static const martlet_field fields_225[] = {  // v3lockpb.UnlockRequest
+  {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
+};
+static const uint8_t lookup_225[] = {0, 1};
+
+static const martlet_field fields_226[] = {  // v3lockpb.UnlockResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+};
+static const uint8_t lookup_226[] = {0, 1};
+
+const unsigned martlet_message_count = 227;
+
+const martlet_message martlet_messages[227] = {
   {&authpb__permission__descriptor, fields_0, lookup_0, 4, 3},
   {&authpb__role__descriptor, fields_1, lookup_1, 3, 2},
   {&authpb__user__descriptor, fields_2, lookup_2, 5, 4},
@@ -1643,103 +1672,108 @@ const martlet_message martlet_messages[222] = {
   {&martletpb__certificate_report__descriptor, fields_120, lookup_120, 6, 5},
   {&martletpb__certificate_use__descriptor, fields_121, lookup_121, 6, 5},
   {&martletpb__change_origin__descriptor, fields_122, lookup_122, 4, 3},
+  {&martletpb__check_password_request__descriptor, fields_123, lookup_123, 3, 2},
+  {&martletpb__check_password_response__descriptor, fields_124, lookup_124, 3, 2},
+  {&martletpb__check_settings_request__descriptor, fields_125, lookup_125, 2, 1},
+  {&martletpb__check_settings_response__descriptor, fields_126, lookup_126, 3, 2},
+  {&martletpb__checked_setting__descriptor, fields_127, lookup_127, 3, 2},
   {&martletpb__cluster_report_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__cluster_report_response__descriptor, fields_124, lookup_124, 91, 11},
-  {&martletpb__describe_changes_request__descriptor, fields_125, lookup_125, 2, 1},
-  {&martletpb__describe_changes_response__descriptor, fields_126, lookup_126, 3, 2},
-  {&martletpb__divergence_report__descriptor, fields_127, lookup_127, 4, 3},
-  {&martletpb__effective_setting__descriptor, fields_128, lookup_128, 6, 5},
-  {&martletpb__handshake_failure__descriptor, fields_129, lookup_129, 3, 2},
-  {&martletpb__invite_request__descriptor, fields_130, lookup_130, 3, 2},
-  {&martletpb__invite_response__descriptor, fields_131, lookup_131, 5, 4},
-  {&martletpb__issue_certificate_request__descriptor, fields_132, lookup_132, 5, 4},
-  {&martletpb__issue_certificate_response__descriptor, fields_133, lookup_133, 6, 5},
-  {&martletpb__join_request__descriptor, fields_134, lookup_134, 8, 7},
-  {&martletpb__join_response__descriptor, fields_135, lookup_135, 9, 8},
-  {&martletpb__key_change__descriptor, fields_136, lookup_136, 3, 2},
-  {&martletpb__limit__descriptor, fields_137, lookup_137, 10, 9},
-  {&martletpb__limit_use__descriptor, fields_138, lookup_138, 11, 10},
-  {&martletpb__link_report__descriptor, fields_139, lookup_139, 4, 3},
+  {&martletpb__cluster_report_response__descriptor, fields_129, lookup_129, 91, 11},
+  {&martletpb__describe_changes_request__descriptor, fields_130, lookup_130, 2, 1},
+  {&martletpb__describe_changes_response__descriptor, fields_131, lookup_131, 3, 2},
+  {&martletpb__divergence_report__descriptor, fields_132, lookup_132, 4, 3},
+  {&martletpb__effective_setting__descriptor, fields_133, lookup_133, 6, 5},
+  {&martletpb__handshake_failure__descriptor, fields_134, lookup_134, 3, 2},
+  {&martletpb__invite_request__descriptor, fields_135, lookup_135, 3, 2},
+  {&martletpb__invite_response__descriptor, fields_136, lookup_136, 5, 4},
+  {&martletpb__issue_certificate_request__descriptor, fields_137, lookup_137, 5, 4},
+  {&martletpb__issue_certificate_response__descriptor, fields_138, lookup_138, 6, 5},
+  {&martletpb__join_request__descriptor, fields_139, lookup_139, 8, 7},
+  {&martletpb__join_response__descriptor, fields_140, lookup_140, 9, 8},
+  {&martletpb__key_change__descriptor, fields_141, lookup_141, 3, 2},
+  {&martletpb__limit__descriptor, fields_142, lookup_142, 10, 9},
+  {&martletpb__limit_use__descriptor, fields_143, lookup_143, 11, 10},
+  {&martletpb__link_report__descriptor, fields_144, lookup_144, 4, 3},
   {&martletpb__list_certificates_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__list_certificates_response__descriptor, fields_141, lookup_141, 3, 2},
-  {&martletpb__list_limits_request__descriptor, fields_142, lookup_142, 2, 1},
-  {&martletpb__list_limits_response__descriptor, fields_143, lookup_143, 4, 3},
+  {&martletpb__list_certificates_response__descriptor, fields_146, lookup_146, 3, 2},
+  {&martletpb__list_limits_request__descriptor, fields_147, lookup_147, 2, 1},
+  {&martletpb__list_limits_response__descriptor, fields_148, lookup_148, 4, 3},
   {&martletpb__list_settings_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__list_settings_response__descriptor, fields_145, lookup_145, 6, 5},
+  {&martletpb__list_settings_response__descriptor, fields_150, lookup_150, 6, 5},
   {&martletpb__list_tokens_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__list_tokens_response__descriptor, fields_147, lookup_147, 3, 2},
-  {&martletpb__listed_member__descriptor, fields_148, lookup_148, 4, 3},
-  {&martletpb__load_row__descriptor, fields_149, lookup_149, 12, 11},
-  {&martletpb__logged_warning__descriptor, fields_150, lookup_150, 6, 5},
-  {&martletpb__member_copy__descriptor, fields_151, lookup_151, 4, 3},
-  {&martletpb__member_credentials__descriptor, fields_152, lookup_152, 7, 6},
-  {&martletpb__member_credentials_request__descriptor, fields_153, lookup_153, 4, 3},
-  {&martletpb__member_group__descriptor, fields_154, lookup_154, 2, 1},
-  {&martletpb__member_report__descriptor, fields_155, lookup_155, 124, 44},
-  {&martletpb__member_settings__descriptor, fields_156, lookup_156, 5, 4},
+  {&martletpb__list_tokens_response__descriptor, fields_152, lookup_152, 3, 2},
+  {&martletpb__listed_member__descriptor, fields_153, lookup_153, 4, 3},
+  {&martletpb__load_row__descriptor, fields_154, lookup_154, 12, 11},
+  {&martletpb__logged_warning__descriptor, fields_155, lookup_155, 6, 5},
+  {&martletpb__member_copy__descriptor, fields_156, lookup_156, 4, 3},
+  {&martletpb__member_credentials__descriptor, fields_157, lookup_157, 7, 6},
+  {&martletpb__member_credentials_request__descriptor, fields_158, lookup_158, 4, 3},
+  {&martletpb__member_group__descriptor, fields_159, lookup_159, 2, 1},
+  {&martletpb__member_report__descriptor, fields_160, lookup_160, 124, 44},
+  {&martletpb__member_settings__descriptor, fields_161, lookup_161, 5, 4},
   {&martletpb__members_list_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__members_list_response__descriptor, fields_158, lookup_158, 3, 2},
-  {&martletpb__memory_report__descriptor, fields_159, lookup_159, 11, 10},
-  {&martletpb__mismatch_report__descriptor, fields_160, lookup_160, 7, 6},
-  {&martletpb__missing_member__descriptor, fields_161, lookup_161, 4, 3},
-  {&martletpb__observed_member__descriptor, fields_162, lookup_162, 11, 10},
-  {&martletpb__operation_report__descriptor, fields_163, lookup_163, 4, 3},
+  {&martletpb__members_list_response__descriptor, fields_163, lookup_163, 3, 2},
+  {&martletpb__memory_report__descriptor, fields_164, lookup_164, 11, 10},
+  {&martletpb__mismatch_report__descriptor, fields_165, lookup_165, 7, 6},
+  {&martletpb__missing_member__descriptor, fields_166, lookup_166, 4, 3},
+  {&martletpb__observed_member__descriptor, fields_167, lookup_167, 11, 10},
+  {&martletpb__operation_report__descriptor, fields_168, lookup_168, 4, 3},
   {&martletpb__permission_changes_request__descriptor, NULL, NULL, 0, 0},
   {&martletpb__permission_changes_response__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__progress_report__descriptor, fields_166, lookup_166, 7, 6},
-  {&martletpb__promote_request__descriptor, fields_167, lookup_167, 4, 3},
-  {&martletpb__promote_response__descriptor, fields_168, lookup_168, 4, 3},
-  {&martletpb__recovery_key__descriptor, fields_169, lookup_169, 4, 3},
-  {&martletpb__renew_certificate_request__descriptor, fields_170, lookup_170, 3, 2},
-  {&martletpb__renew_certificate_response__descriptor, fields_171, lookup_171, 7, 6},
-  {&martletpb__resolve_mismatch_request__descriptor, fields_172, lookup_172, 2, 1},
-  {&martletpb__resolve_mismatch_response__descriptor, fields_173, lookup_173, 3, 2},
-  {&martletpb__retire_authorities_request__descriptor, fields_174, lookup_174, 2, 1},
-  {&martletpb__retire_authorities_response__descriptor, fields_175, lookup_175, 4, 3},
-  {&martletpb__revision_at_request__descriptor, fields_176, lookup_176, 3, 2},
-  {&martletpb__revision_at_response__descriptor, fields_177, lookup_177, 4, 3},
-  {&martletpb__revoke_request__descriptor, fields_178, lookup_178, 7, 6},
-  {&martletpb__revoke_response__descriptor, fields_179, lookup_179, 8, 7},
-  {&martletpb__rotate_authorities_request__descriptor, fields_180, lookup_180, 4, 3},
-  {&martletpb__rotate_authorities_response__descriptor, fields_181, lookup_181, 6, 5},
-  {&martletpb__safeguard_flag__descriptor, fields_182, lookup_182, 6, 5},
-  {&martletpb__safeguards_report__descriptor, fields_183, lookup_183, 5, 4},
+  {&martletpb__progress_report__descriptor, fields_171, lookup_171, 7, 6},
+  {&martletpb__promote_request__descriptor, fields_172, lookup_172, 4, 3},
+  {&martletpb__promote_response__descriptor, fields_173, lookup_173, 4, 3},
+  {&martletpb__recovery_key__descriptor, fields_174, lookup_174, 4, 3},
+  {&martletpb__renew_certificate_request__descriptor, fields_175, lookup_175, 3, 2},
+  {&martletpb__renew_certificate_response__descriptor, fields_176, lookup_176, 7, 6},
+  {&martletpb__resolve_mismatch_request__descriptor, fields_177, lookup_177, 2, 1},
+  {&martletpb__resolve_mismatch_response__descriptor, fields_178, lookup_178, 3, 2},
+  {&martletpb__retire_authorities_request__descriptor, fields_179, lookup_179, 2, 1},
+  {&martletpb__retire_authorities_response__descriptor, fields_180, lookup_180, 4, 3},
+  {&martletpb__revision_at_request__descriptor, fields_181, lookup_181, 3, 2},
+  {&martletpb__revision_at_response__descriptor, fields_182, lookup_182, 4, 3},
+  {&martletpb__revoke_request__descriptor, fields_183, lookup_183, 7, 6},
+  {&martletpb__revoke_response__descriptor, fields_184, lookup_184, 8, 7},
+  {&martletpb__rotate_authorities_request__descriptor, fields_185, lookup_185, 4, 3},
+  {&martletpb__rotate_authorities_response__descriptor, fields_186, lookup_186, 6, 5},
+  {&martletpb__safeguard_flag__descriptor, fields_187, lookup_187, 6, 5},
+  {&martletpb__safeguards_report__descriptor, fields_188, lookup_188, 5, 4},
   {&martletpb__scrub_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__scrub_response__descriptor, fields_185, lookup_185, 4, 3},
-  {&martletpb__set_aside_report__descriptor, fields_186, lookup_186, 4, 3},
-  {&martletpb__set_limit_request__descriptor, fields_187, lookup_187, 2, 1},
-  {&martletpb__set_limit_response__descriptor, fields_188, lookup_188, 4, 3},
-  {&martletpb__set_recovery_key_request__descriptor, fields_189, lookup_189, 2, 1},
-  {&martletpb__set_recovery_key_response__descriptor, fields_190, lookup_190, 2, 1},
-  {&martletpb__set_setting_request__descriptor, fields_191, lookup_191, 5, 4},
-  {&martletpb__set_setting_response__descriptor, fields_192, lookup_192, 4, 3},
-  {&martletpb__setting__descriptor, fields_193, lookup_193, 6, 5},
-  {&martletpb__slow_call__descriptor, fields_194, lookup_194, 14, 13},
-  {&martletpb__slow_request__descriptor, fields_195, lookup_195, 2, 1},
-  {&martletpb__slow_response__descriptor, fields_196, lookup_196, 5, 4},
-  {&martletpb__space_report__descriptor, fields_197, lookup_197, 8, 7},
-  {&martletpb__standby_report__descriptor, fields_198, lookup_198, 41, 9},
+  {&martletpb__scrub_response__descriptor, fields_190, lookup_190, 4, 3},
+  {&martletpb__set_aside_report__descriptor, fields_191, lookup_191, 4, 3},
+  {&martletpb__set_limit_request__descriptor, fields_192, lookup_192, 2, 1},
+  {&martletpb__set_limit_response__descriptor, fields_193, lookup_193, 4, 3},
+  {&martletpb__set_recovery_key_request__descriptor, fields_194, lookup_194, 2, 1},
+  {&martletpb__set_recovery_key_response__descriptor, fields_195, lookup_195, 2, 1},
+  {&martletpb__set_setting_request__descriptor, fields_196, lookup_196, 5, 4},
+  {&martletpb__set_setting_response__descriptor, fields_197, lookup_197, 4, 3},
+  {&martletpb__setting__descriptor, fields_198, lookup_198, 6, 5},
+  {&martletpb__slow_call__descriptor, fields_199, lookup_199, 14, 13},
+  {&martletpb__slow_request__descriptor, fields_200, lookup_200, 2, 1},
+  {&martletpb__slow_response__descriptor, fields_201, lookup_201, 5, 4},
+  {&martletpb__space_report__descriptor, fields_202, lookup_202, 8, 7},
+  {&martletpb__standby_report__descriptor, fields_203, lookup_203, 41, 9},
   {&martletpb__standby_status_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__standby_status_response__descriptor, fields_200, lookup_200, 3, 2},
-  {&martletpb__stream_position__descriptor, fields_201, lookup_201, 7, 6},
-  {&martletpb__timings__descriptor, fields_202, lookup_202, 6, 5},
-  {&martletpb__token_record__descriptor, fields_203, lookup_203, 10, 9},
-  {&martletpb__top_request__descriptor, fields_204, lookup_204, 6, 5},
-  {&martletpb__top_response__descriptor, fields_205, lookup_205, 6, 5},
-  {&martletpb__verification_report__descriptor, fields_206, lookup_206, 6, 5},
-  {&mvccpb__event__descriptor, fields_207, lookup_207, 4, 3},
-  {&mvccpb__key_value__descriptor, fields_208, lookup_208, 7, 6},
-  {&v3electionpb__campaign_request__descriptor, fields_209, lookup_209, 4, 3},
-  {&v3electionpb__campaign_response__descriptor, fields_210, lookup_210, 3, 2},
-  {&v3electionpb__leader_key__descriptor, fields_211, lookup_211, 5, 4},
-  {&v3electionpb__leader_request__descriptor, fields_212, lookup_212, 2, 1},
-  {&v3electionpb__leader_response__descriptor, fields_213, lookup_213, 3, 2},
-  {&v3electionpb__proclaim_request__descriptor, fields_214, lookup_214, 3, 2},
-  {&v3electionpb__proclaim_response__descriptor, fields_215, lookup_215, 2, 1},
-  {&v3electionpb__resign_request__descriptor, fields_216, lookup_216, 2, 1},
-  {&v3electionpb__resign_response__descriptor, fields_217, lookup_217, 2, 1},
-  {&v3lockpb__lock_request__descriptor, fields_218, lookup_218, 3, 2},
-  {&v3lockpb__lock_response__descriptor, fields_219, lookup_219, 3, 2},
-  {&v3lockpb__unlock_request__descriptor, fields_220, lookup_220, 2, 1},
-  {&v3lockpb__unlock_response__descriptor, fields_221, lookup_221, 2, 1},
+  {&martletpb__standby_status_response__descriptor, fields_205, lookup_205, 3, 2},
+  {&martletpb__stream_position__descriptor, fields_206, lookup_206, 7, 6},
+  {&martletpb__timings__descriptor, fields_207, lookup_207, 6, 5},
+  {&martletpb__token_record__descriptor, fields_208, lookup_208, 10, 9},
+  {&martletpb__top_request__descriptor, fields_209, lookup_209, 6, 5},
+  {&martletpb__top_response__descriptor, fields_210, lookup_210, 6, 5},
+  {&martletpb__verification_report__descriptor, fields_211, lookup_211, 6, 5},
+  {&mvccpb__event__descriptor, fields_212, lookup_212, 4, 3},
+  {&mvccpb__key_value__descriptor, fields_213, lookup_213, 7, 6},
+  {&v3electionpb__campaign_request__descriptor, fields_214, lookup_214, 4, 3},
+  {&v3electionpb__campaign_response__descriptor, fields_215, lookup_215, 3, 2},
+  {&v3electionpb__leader_key__descriptor, fields_216, lookup_216, 5, 4},
+  {&v3electionpb__leader_request__descriptor, fields_217, lookup_217, 2, 1},
+  {&v3electionpb__leader_response__descriptor, fields_218, lookup_218, 3, 2},
+  {&v3electionpb__proclaim_request__descriptor, fields_219, lookup_219, 3, 2},
+  {&v3electionpb__proclaim_response__descriptor, fields_220, lookup_220, 2, 1},
+  {&v3electionpb__resign_request__descriptor, fields_221, lookup_221, 2, 1},
+  {&v3electionpb__resign_response__descriptor, fields_222, lookup_222, 2, 1},
+  {&v3lockpb__lock_request__descriptor, fields_223, lookup_223, 3, 2},
+  {&v3lockpb__lock_response__descriptor, fields_224, lookup_224, 3, 2},
+  {&v3lockpb__unlock_request__descriptor, fields_225, lookup_225, 2, 1},
+  {&v3lockpb__unlock_response__descriptor, fields_226, lookup_226, 2, 1},
 };

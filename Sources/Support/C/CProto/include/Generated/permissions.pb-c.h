@@ -17,6 +17,8 @@ PROTOBUF_C__BEGIN_DECLS
 
 typedef struct Martletpb__PermissionChangesRequest Martletpb__PermissionChangesRequest;
 typedef struct Martletpb__PermissionChangesResponse Martletpb__PermissionChangesResponse;
+typedef struct Martletpb__CheckPasswordRequest Martletpb__CheckPasswordRequest;
+typedef struct Martletpb__CheckPasswordResponse Martletpb__CheckPasswordResponse;
 
 
 /* --- enums --- */
@@ -42,12 +44,40 @@ struct  Martletpb__PermissionChangesResponse
      }
 
 
+struct  Martletpb__CheckPasswordRequest
+{
+  ProtobufCMessage base;
+  ProtobufCBinaryData user;
+  ProtobufCBinaryData password;
+};
+#define MARTLETPB__CHECK_PASSWORD_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__check_password_request__descriptor) \
+    , {0,NULL}, {0,NULL} }
+
+
+struct  Martletpb__CheckPasswordResponse
+{
+  ProtobufCMessage base;
+  protobuf_c_boolean matches;
+  protobuf_c_boolean has_no_password;
+};
+#define MARTLETPB__CHECK_PASSWORD_RESPONSE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__check_password_response__descriptor) \
+    , 0, 0 }
+
+
 /* Martletpb__PermissionChangesRequest methods */
 void   martletpb__permission_changes_request__init
                      (Martletpb__PermissionChangesRequest         *message);
 /* Martletpb__PermissionChangesResponse methods */
 void   martletpb__permission_changes_response__init
                      (Martletpb__PermissionChangesResponse         *message);
+/* Martletpb__CheckPasswordRequest methods */
+void   martletpb__check_password_request__init
+                     (Martletpb__CheckPasswordRequest         *message);
+/* Martletpb__CheckPasswordResponse methods */
+void   martletpb__check_password_response__init
+                     (Martletpb__CheckPasswordResponse         *message);
 /* --- per-message closures --- */
 
 typedef void (*Martletpb__PermissionChangesRequest_Closure)
@@ -55,6 +85,12 @@ typedef void (*Martletpb__PermissionChangesRequest_Closure)
                   void *closure_data);
 typedef void (*Martletpb__PermissionChangesResponse_Closure)
                  (const Martletpb__PermissionChangesResponse *message,
+                  void *closure_data);
+typedef void (*Martletpb__CheckPasswordRequest_Closure)
+                 (const Martletpb__CheckPasswordRequest *message,
+                  void *closure_data);
+typedef void (*Martletpb__CheckPasswordResponse_Closure)
+                 (const Martletpb__CheckPasswordResponse *message,
                   void *closure_data);
 
 /* --- services --- */
@@ -64,6 +100,8 @@ typedef void (*Martletpb__PermissionChangesResponse_Closure)
 
 extern const ProtobufCMessageDescriptor martletpb__permission_changes_request__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__permission_changes_response__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__check_password_request__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__check_password_response__descriptor;
 
 PROTOBUF_C__END_DECLS
 

@@ -22,6 +22,9 @@ typedef struct Martletpb__SetSettingRequest Martletpb__SetSettingRequest;
 typedef struct Martletpb__SetSettingResponse Martletpb__SetSettingResponse;
 typedef struct Martletpb__ListSettingsRequest Martletpb__ListSettingsRequest;
 typedef struct Martletpb__ListSettingsResponse Martletpb__ListSettingsResponse;
+typedef struct Martletpb__CheckSettingsRequest Martletpb__CheckSettingsRequest;
+typedef struct Martletpb__CheckSettingsResponse Martletpb__CheckSettingsResponse;
+typedef struct Martletpb__CheckedSetting Martletpb__CheckedSetting;
 typedef struct Martletpb__MemberSettings Martletpb__MemberSettings;
 typedef struct Martletpb__EffectiveSetting Martletpb__EffectiveSetting;
 
@@ -102,6 +105,40 @@ struct  Martletpb__ListSettingsResponse
     , NULL, 0,NULL, 0,NULL, 0,NULL, 0 }
 
 
+struct  Martletpb__CheckSettingsRequest
+{
+  ProtobufCMessage base;
+  size_t n_settings;
+  Martletpb__Setting **settings;
+};
+#define MARTLETPB__CHECK_SETTINGS_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__check_settings_request__descriptor) \
+    , 0,NULL }
+
+
+struct  Martletpb__CheckSettingsResponse
+{
+  ProtobufCMessage base;
+  Etcdserverpb__ResponseHeader *header;
+  size_t n_settings;
+  Martletpb__CheckedSetting **settings;
+};
+#define MARTLETPB__CHECK_SETTINGS_RESPONSE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__check_settings_response__descriptor) \
+    , NULL, 0,NULL }
+
+
+struct  Martletpb__CheckedSetting
+{
+  ProtobufCMessage base;
+  ProtobufCBinaryData value;
+  ProtobufCBinaryData problem;
+};
+#define MARTLETPB__CHECKED_SETTING__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__checked_setting__descriptor) \
+    , {0,NULL}, {0,NULL} }
+
+
 struct  Martletpb__MemberSettings
 {
   ProtobufCMessage base;
@@ -146,6 +183,15 @@ void   martletpb__list_settings_request__init
 /* Martletpb__ListSettingsResponse methods */
 void   martletpb__list_settings_response__init
                      (Martletpb__ListSettingsResponse         *message);
+/* Martletpb__CheckSettingsRequest methods */
+void   martletpb__check_settings_request__init
+                     (Martletpb__CheckSettingsRequest         *message);
+/* Martletpb__CheckSettingsResponse methods */
+void   martletpb__check_settings_response__init
+                     (Martletpb__CheckSettingsResponse         *message);
+/* Martletpb__CheckedSetting methods */
+void   martletpb__checked_setting__init
+                     (Martletpb__CheckedSetting         *message);
 /* Martletpb__MemberSettings methods */
 void   martletpb__member_settings__init
                      (Martletpb__MemberSettings         *message);
@@ -169,6 +215,15 @@ typedef void (*Martletpb__ListSettingsRequest_Closure)
 typedef void (*Martletpb__ListSettingsResponse_Closure)
                  (const Martletpb__ListSettingsResponse *message,
                   void *closure_data);
+typedef void (*Martletpb__CheckSettingsRequest_Closure)
+                 (const Martletpb__CheckSettingsRequest *message,
+                  void *closure_data);
+typedef void (*Martletpb__CheckSettingsResponse_Closure)
+                 (const Martletpb__CheckSettingsResponse *message,
+                  void *closure_data);
+typedef void (*Martletpb__CheckedSetting_Closure)
+                 (const Martletpb__CheckedSetting *message,
+                  void *closure_data);
 typedef void (*Martletpb__MemberSettings_Closure)
                  (const Martletpb__MemberSettings *message,
                   void *closure_data);
@@ -186,6 +241,9 @@ extern const ProtobufCMessageDescriptor martletpb__set_setting_request__descript
 extern const ProtobufCMessageDescriptor martletpb__set_setting_response__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__list_settings_request__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__list_settings_response__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__check_settings_request__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__check_settings_response__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__checked_setting__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__member_settings__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__effective_setting__descriptor;
 extern const ProtobufCEnumDescriptor    martletpb__effective_setting__source__descriptor;
