@@ -1,6 +1,5 @@
 import MartletBase
 import MartletStorage
-import Synchronization
 
 extension Store {
   /// A larger index is not traversed, so that the cost of a check does not grow with the store.
@@ -15,7 +14,7 @@ extension Store {
 
   func findFaultUnderLock() -> String? {
     guard damage.error == nil else { return nil }
-    let finished: Int64 = compactionFinished.load(ordering: .acquiring)
+    let finished: Int64 = compactor.finished
     guard finished <= compacted, compacted <= current else {
       return "revision \(current) is compacted to \(compacted), with removals up to \(finished)"
     }

@@ -4,82 +4,62 @@ import Synchronization
 
 /// The multi-version key-value store of one member.
 ///
-/// One thread, the apply thread, changes it, in batches: `beginBatch`, then `put`, `deleteRange`,
-/// `txn` and `compact`, then `endBatch`, which lets readers see all of the batch at once. Any number
-/// of threads read, each with a `StoreReader` of its own. A flush thread flushes and compacts.
+/// The apply thread changes it in batches: `beginBatch`, then `put`, `deleteRange`, `txn` and `compact`, then `endBatch`, which
+/// publishes the whole batch at once. Any number of threads read, each with its own `StoreReader`. A flush thread flushes and
+/// compacts.
+///
+/// This file has the state that these threads share, and all code that advances or replaces it. State that belongs to one job is
+/// private to a part. The extensions in other files execute requests, and have no state.
 package final class Store: @unchecked Sendable {
-  // Safe to share: `lock` guards the index and the revisions. The "apply thread" is whichever thread runs the replica's
-  // turn, so its state is handed over under the replica's lock. The rest is atomic or immutable.
+  // Safe to share: the "apply thread" is whichever thread runs the replica's turn, so its state is handed over under the replica's
+  // lock. The rest is guarded by `lock`, atomic or immutable.
 
   let storage: TieredStorage
-  /// Guarded by `lock`: an installed snapshot brings its own.
-  package internal(set) var index: KeyIndex
-  /// Guarded by `lock`, like the index that it belongs to.
-  var space: SpaceLedger
-  /// Guarded by `lock`, and replaced like the index.
-  var origins: OriginTable
-  /// Guarded by `lock`, and replaced like the index. Nil while no prefix has a limit.
-  var prefixes: PrefixLedger?
+  let leases: (any LeaseTable)?
+  let lock = ReadWriteLock()
+  let pins = PinTable()
+  let flushes = FlushProgress()
   package let limits: PublishedLimits
+  package let rangeCompactions = RangeCompactions()
+  package let statistics: StoreStatistics
+  /// Tests replace it before the first read.
+  package var gatherBudget: GatherBudget
   /// A record of origins with this size takes no further run. With the longest run, it still fits into one page of the store's
   /// file. Tests lower it before the first change.
   package var originRecordBytes = 3700
-  let lock = ReadWriteLock()
-  let pins = PinTable()
-  /// Tests replace it before the first read.
-  package var gatherBudget: GatherBudget
-  package let rangeCompactions = RangeCompactions()
 
-  /// The newest revision. Written by the apply thread under the lock.
-  var current: Int64
-  /// The compacted revision, -1 when there was no compaction yet. Guarded like `current`.
-  var compacted: Int64
-  /// Guarded by the lock.
+  // MARK: The content, which is guarded by `lock` and replaced by an install
+
+  /// Invariant: outside a request, no key has changed after `current`.
+  package private(set) var index: KeyIndex
+  /// Invariant: `space.live.file == index.liveSpace`.
+  private(set) var space: SpaceLedger
+  private(set) var origins: OriginTable
+  /// Nil while no prefix has a limit. Invariant: its sums are those of the live keys in `index`.
+  private(set) var prefixes: PrefixLedger?
+  /// The newest revision. Only the apply thread changes it, so that thread may read it without the lock.
+  private(set) var current: Int64
+  /// The compacted revision, or -1 before the first compaction. Invariant: `compactor.finished <= compacted <= current`.
+  private(set) var compacted: Int64
+  /// Nil while no range is tracked.
   var compactedChanges: CompactedChanges?
-  /// Where the flush worker is with a compaction. Used by the flush thread only.
-  var compaction = CompactionProgress()
-  /// Tests and the simulator lower them before the first compaction.
-  package var compactionLimits: CompactionLimits
 
-  // Apply thread.
+  // MARK: The parts of the apply thread and of the flush thread
+
   let applyReader: StoreReader
-  let leases: (any LeaseTable)?
-  /// See `Store+LongChanges.swift` for these three. The simulator lowers the first.
-  package var stepsPerPause = Store.stepsPerPause
-  var stepsSincePause = 0
-  package var whilePaused: (() -> Void)?
-  var headerScratch = ByteWriter(capacity: 64)
-  /// CRC32C over every change and compaction ever applied, in order.
-  package internal(set) var stateHash: UInt32
-  /// Whether the current batch records its events.
-  var recordsEvents = false
-  var events: EventWriter
-  /// The revision after which `events` begins.
-  var eventsAfter: Int64 = 0
-  /// Whether watchers have yet to learn that events up to `eventsAfter` were not noted.
-  var hasEventGap = false
-  /// A deletion whose tombstones would take more of the memtable borrows their keys from the index. The simulator lowers it.
-  package var copiedTombstoneBytesMax: Int = Store.copiedTombstoneBytesMax
-  /// Shared by all runs of tombstones that have borrowed keys from the current index.
-  var keyLoan: KeyLoan?
-  var tombstoneScratch = ByteWriter(capacity: 64)
+  var writer: ChangeWriter
+  var events: EventRecorder
+  var pauses = PauseSchedule()
+  let compactor: Compactor
 
-  /// The compaction whose revisions have all been removed; written by the flush thread.
-  let compactionFinished: Atomic<Int64>
-  /// The newest revision of the last finished flush; written by the flush thread.
-  let flushedRevision = Atomic<Int64>(0)
-  /// Set by the flush worker when deletions wait for a seal, cleared by the seal.
-  let isFlushWanted = Atomic<Bool>(false)
+  // MARK: Values that are read without the lock
 
-  /// The number of event subscribers.
-  let watcherCount = Atomic<Int>(0)
-
-  /// Counts the installed snapshots. A read that finds it changed may have seen parts of two states.
-  let generation = Atomic<Int>(0)
-
-  package let statistics: StoreStatistics
-  let publishedCurrent: Atomic<Int64>
-  let publishedCompacted: Atomic<Int64>
+  /// Invariant: between batches, these two equal `current` and `compacted`.
+  private let publishedCurrent: Atomic<Int64>
+  private let publishedCompacted: Atomic<Int64>
+  private let installCount = Atomic<Int>(0)
+  /// The calls of `beginWatching` that `endWatching` has not matched yet.
+  private let subscriberCount = Atomic<Int>(0)
 
   /// Opens the store on `storage`: rebuilds the index from what is stored there, and attaches the
   /// keys to `leases`, which must already contain its leases.
@@ -96,9 +76,6 @@ package final class Store: @unchecked Sendable {
       if let content { content } else { try StoreContent(reading: storage.base, leases: leases) }
     self.storage = storage
     self.leases = leases
-    gatherBudget = GatherBudget(bytesMax: storage.memory.gatheredRangeBytesMax)
-    compactionLimits = CompactionLimits(memory: storage.memory)
-    events = EventWriter(bytesMax: storage.memory.batchEventBytesMax)
     statistics = StoreStatistics(of: storage.base)
     index = restored.index
     space = restored.space
@@ -107,11 +84,13 @@ package final class Store: @unchecked Sendable {
     limits = PublishedLimits(restored.limits)
     current = restored.state.current
     compacted = restored.state.compacted
-    stateHash = restored.state.stateHash
+    writer = ChangeWriter(stateHash: restored.state.stateHash)
+    gatherBudget = GatherBudget(bytesMax: storage.memory.gatheredRangeBytesMax)
+    events = EventRecorder(bytesMax: storage.memory.batchEventBytesMax)
     applyReader = StoreReader(storage, isForApply: true)
     publishedCurrent = Atomic(current)
     publishedCompacted = Atomic(compacted)
-    compactionFinished = Atomic(restored.state.compactionFinished)
+    compactor = Compactor(finished: restored.state.compactionFinished, memory: storage.memory)
     rangeCompactions.replace(with: restored.ranges)
     noteSpace()
   }
@@ -123,6 +102,10 @@ package final class Store: @unchecked Sendable {
   package var compactedRevision: Revision {
     Revision(publishedCompacted.load(ordering: .acquiring))
   }
+
+  /// The number of installed snapshots. A read during which it has changed may have seen parts of two states. Any thread.
+  @inline(__always)
+  var generation: Int { installCount.load(ordering: .acquiring) }
 
   /// The first damage that was found in the store's file. No entry may be applied once it is set.
   package var damage: DamageLatch { storage.base.damage }
@@ -141,6 +124,21 @@ package final class Store: @unchecked Sendable {
 
   /// A reader for one thread.
   package func makeReader() -> StoreReader { StoreReader(storage) }
+
+  /// Makes batches record their events, until a matching call of `endWatching`. Returns the revision after which every event is
+  /// in a block, or in a gap before one. Any thread but the apply thread.
+  package func beginWatching() -> Revision {
+    // With the lock, either this call sees the end of a batch, or that batch sees the subscriber.
+    lock.lockForReading()
+    defer { lock.unlock() }
+    subscriberCount.add(1, ordering: .relaxed)
+    return Revision(current)
+  }
+
+  package func endWatching() {
+    let remaining: Int = subscriberCount.subtract(1, ordering: .relaxed).newValue
+    assert(remaining >= 0, "endWatching was called without beginWatching")
+  }
 }
 
 // Batches. Apply thread.
@@ -148,27 +146,150 @@ extension Store {
   /// Opens a batch: readers wait until `endBatch`, or until a long change pauses.
   package func beginBatch() {
     lock.lockForWriting()
-    stepsSincePause = 0
-    beginEvents()
+    assert(currentRevision.rawValue == current, "revision \(current) was made outside a batch")
+    pauses.reset()
+    events.beginBatch(after: current, isWatched: isWatched)
     applyReader.begin()
   }
 
   /// Closes the batch and lets readers see it.
   package func endBatch() {
     applyReader.end()
-    endEvents()
+    events.endBatch(through: current, isWatched: isWatched)
     publish()
     assert(findFaultUnderLock() == nil, findFaultUnderLock() ?? "")
     lock.unlock()
   }
-
-  /// The newest revision including the current batch. Apply thread.
-  package var appliedRevision: Revision { Revision(current) }
 
   /// Runs `body` as one batch.
   package func withApplyBatch<Result>(_ body: () -> Result) -> Result {
     beginBatch()
     defer { endBatch() }
     return body()
+  }
+
+  /// The newest revision including the current batch.
+  package var appliedRevision: Revision { Revision(current) }
+
+  /// Ends a request, which has either made revision `main` or left it the newest one.
+  @inline(__always)
+  func advance(to main: Int64) {
+    assert(main >= current, "the revision falls from \(current) to \(main)")
+    assert(index.root.liveSince <= main, "the index has a change after revision \(main)")
+    current = main
+  }
+
+  /// Makes `revision` the compacted one, without writing a response. Throws `.compacted` or `.futureRevision`.
+  package func compact(_ revision: Revision) throws(StoreError) {
+    if revision.rawValue <= compacted { throw .compacted }
+    if revision.rawValue > current { throw .futureRevision }
+    compacted = revision.rawValue
+    releaseBorrowedKeysSoon()
+    space.compact(at: compacted)
+    writer.noteCompaction(at: compacted)
+  }
+
+  /// Enforces `table` from now on. The caller stores it under `LimitTable.metadataKey` with the next flush.
+  package func setLimits(_ table: LimitTable) {
+    prefixes = PrefixLedger(table, in: index, previous: prefixes) { noteSteps(1) }
+    limits.replace(with: table)
+  }
+
+  /// Admits readers in the middle of a long change; see `PauseSchedule`.
+  @inline(never)
+  func pause() {
+    pauses.reset()
+    events.limit(addingDeletions: 0)
+    // A read reports the revision of the batch's earlier changes, so no later response may report a lower one.
+    publishRevisions()
+    lock.admittingReaders { whilePaused?() }
+  }
+
+  @inline(__always)
+  private var isWatched: Bool { subscriberCount.load(ordering: .relaxed) > 0 }
+
+  /// Updates the values that readers load without the lock. The lock must be held.
+  private func publish() {
+    storage.noteActiveBytes()
+    statistics.keyGauge.store(index.liveCount, ordering: .relaxed)
+    noteSpace()
+    publishRevisions()
+  }
+
+  @inline(__always)
+  private func publishRevisions() {
+    assert(compacted <= current, "revision \(current) is compacted to \(compacted)")
+    publishedCurrent.store(current, ordering: .releasing)
+    publishedCompacted.store(compacted, ordering: .releasing)
+  }
+}
+
+// Installation of a snapshot, which replaces the whole state.
+extension Store {
+  /// Replaces the state by that of the copy at `path`, from which `content` was read and which is
+  /// consumed. Apply thread, between batches.
+  ///
+  /// Reads in progress are retried automatically on the new state. `hidden` runs while no reader
+  /// sees the new state yet. Recorded events that were not taken are dropped, so watchers must
+  /// catch up from the history.
+  ///
+  /// Without `content`, the old index is freed first, and the new one is read from the file while all readers wait. That is for a
+  /// member whose memory cannot hold both.
+  ///
+  /// Throws when the file cannot be put in place or read; the store must not be used any more then.
+  package func install(
+    _ content: StoreContent?,
+    from path: String,
+    hidden: () -> Void
+  ) throws(StorageError) {
+    let oldKeyCount: Int = statistics.keys
+    // Freeing a large index is slow, so this reference delays it until the lock is released.
+    var old: KeyIndex? = content == nil ? nil : index
+    var failure: StorageError?
+    try storage.install(from: path) { replace in
+      lock.lockForWriting()
+      defer { lock.unlock() }
+      // Incremented first, so that a reader that sees any of the new state also sees the new
+      // generation.
+      installCount.add(1, ordering: .sequentiallyConsistent)
+      replace()
+      writer.endLoan()
+      hidden()
+      do throws(StorageError) {
+        if let content { adopt(content) } else { adopt(try readContentInPlaceOfIndex()) }
+      } catch {
+        damage.halt(error)
+        failure = error
+      }
+    }
+    if let failure { throw failure }
+    _ = old.take()
+    noteFreed(bytes: oldKeyCount * Self.indexBytesPerKey)
+  }
+
+  private func readContentInPlaceOfIndex() throws(StorageError) -> StoreContent {
+    index = KeyIndex()
+    Heap.shrink()
+    // The entries that follow the snapshot arrive at once, and need the memory of the builder's buffers.
+    defer { Heap.shrink() }
+    return try StoreContent(reading: storage.base, leases: leases)
+  }
+
+  /// The lock must be held.
+  private func adopt(_ content: StoreContent) {
+    index = content.index
+    space = content.space
+    origins = content.origins
+    if let prefixes { content.prefixes?.takeRejections(from: prefixes) }
+    prefixes = content.prefixes
+    limits.replace(with: content.limits)
+    current = content.state.current
+    compacted = content.state.compacted
+    compactedChanges?.forget(before: content.state.compacted)
+    writer.restartStateHash(from: content.state.stateHash)
+    replaceRangeCompactions(with: content.ranges)
+    compactor.noteInstall(finished: content.state.compactionFinished)
+    events.restart(after: current)
+    publish()
   }
 }

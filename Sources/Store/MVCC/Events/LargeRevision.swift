@@ -1,6 +1,5 @@
 import MartletBase
 import MartletStorage
-import Synchronization
 
 /// A revision whose events are too many to be in memory together, so that watches read them in pieces.
 ///
@@ -19,7 +18,7 @@ package final class LargeRevision: Sendable {
     self.main = main
     oldest = withPreviousPairs ? max(main - 1, store.compacted) : main
     pin = RevisionPin(oldest, in: store.pins)
-    generation = store.generation.load(ordering: .acquiring)
+    generation = store.generation
     compactedRanges = store.rangeCompactions.all.filter { $0.revision >= main }
   }
 

@@ -164,7 +164,7 @@ extension Store {
     _ body: (UnsafeRawBufferPointer?) -> Result
   ) throws(StoreError) -> Result {
     while true {
-      let before = generation.load(ordering: .acquiring)
+      let before = generation
       reader.begin()
       defer { reader.end() }
       let found = try validated(since: before) { () throws(StoreError) in

@@ -24,13 +24,6 @@ package final class PublishedLimits: Sendable {
 
 // The limits of prefixes.
 extension Store {
-  /// Enforces `table` from now on. The caller stores it under `LimitTable.metadataKey` with the next flush. Apply thread,
-  /// inside a batch.
-  package func setLimits(_ table: LimitTable) {
-    prefixes = PrefixLedger(table, in: index, previous: prefixes) { noteSteps(1) }
-    limits.replace(with: table)
-  }
-
   /// The use of a prefix that has a limit. Apply thread, inside a batch.
   package func appliedUse(of prefix: [UInt8]) -> PrefixAmount? { prefixes?.use(of: prefix)?.used }
 

@@ -127,3 +127,21 @@ final class RevisionPin: Sendable {
 
   func endUse() { pins.endUse(slot) }
 }
+
+/// Keeps the keys of a run of tombstones in the index, until the object is released.
+///
+/// Only a compaction beyond a tombstone frees its key, and the pin delays that compaction.
+final class BorrowedKeysPin {
+  private let pins: PinTable
+  private let slot: Int
+
+  /// The store's lock must be held.
+  init(deletedAt revision: Int64, _ pins: PinTable) {
+    self.pins = pins
+    slot = pins.pin(revision)
+  }
+
+  deinit {
+    pins.unpin(slot)
+  }
+}

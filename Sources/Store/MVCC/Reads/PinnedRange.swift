@@ -42,7 +42,7 @@ final class PinnedRange {
   /// A range at the revision of now, which it pins. Throws `.compacted` or `.futureRevision`.
   convenience init(_ request: Etcdserverpb.RangeRequest.View, store: Store) throws(StoreError) {
     store.lock.lockForReading()
-    let generation = store.generation.load(ordering: .acquiring)
+    let generation = store.generation
     let current = store.current
     let compacted = store.compacted
     let wanted = request.revision <= 0 ? current : request.revision

@@ -78,7 +78,7 @@ final class PinnedRevision {
     defer { store.lock.unlock() }
     guard wanted >= store.compacted else { throw .compacted }
     guard wanted >= store.rangeCompactions.oldestRevision(of: .all) else { throw .compacted }
-    generation = store.generation.load(ordering: .acquiring)
+    generation = store.generation
   }
 }
 

@@ -144,7 +144,7 @@ extension Store {
     _ body: (_ generation: Int) throws(StoreError) -> Result
   ) throws(StoreError) -> Result {
     while true {
-      let before = generation.load(ordering: .acquiring)
+      let before = generation
       let result = try validated(since: before) { () throws(StoreError) in try body(before) }
       if let result { return result }
     }
@@ -177,7 +177,7 @@ extension Store {
   /// Whether no snapshot was installed since `generation` was as given, nor is being installed.
   @inline(__always)
   func isUnchanged(since before: Int) -> Bool {
-    generation.load(ordering: .acquiring) == before
+    generation == before
   }
 
   /// Runs `body` as `repeatingAfterInstall` does. What it has appended is kept only if it returns true.

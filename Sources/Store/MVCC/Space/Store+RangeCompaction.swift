@@ -1,6 +1,5 @@
 package import MartletBase
 import MartletStorage
-import Synchronization
 
 // Compacts the history of one key range and leaves the history of all other keys alone.
 extension Store {
@@ -16,7 +15,7 @@ extension Store {
     guard !key.isEmpty, key.lexicographicallyPrecedes(end),
       (0...Self.rangeRevisionMax).contains(revision.rawValue)
     else { return }
-    current = max(current, revision.rawValue)
+    advance(to: max(current, revision.rawValue))
     var ranges = rangeCompactions.all
     let known = ranges.firstIndex { $0.key == key && $0.end == end }
     let isTracked = known == ranges.count - 1
@@ -30,9 +29,7 @@ extension Store {
       space.track(range, history: estimatedHistory(of: range))
     }
     space.compactRange(at: range.revision)
-    (key + end).withUnsafeBytes {
-      noteInStateHash(main: range.revision, sub: .max, tag: 3, bytes: $0)
-    }
+    writer.noteCompaction(of: range)
   }
 
   /// The oldest revision at which a compaction of the most recently compacted range would leave at most `bytes` of its
@@ -72,40 +69,5 @@ extension Store {
         + RecordSpace.bytes(ofPair: (try? applyReader.pair(change.main, change.sub))?.count ?? 0)
     }
     return bytes + deletedChanges * (sampleBytes / max(1, sample.count))
-  }
-
-  // MARK: Removal, on the flush thread
-
-  /// A range compaction whose revisions may not all have been removed yet.
-  var pendingRangeCompaction: RangeCompaction? {
-    let finished = compactionFinished.load(ordering: .relaxed)
-    return rangeCompactions.all.first {
-      $0.revision > max(finished, 0) && !compaction.finishedRanges.contains($0)
-    }
-  }
-
-  /// Starts to remove the revisions of a range compaction, unless a read that began before it is still in progress.
-  /// Returns whether there is more work.
-  func beginRangeRemoval() -> Bool {
-    lock.lockForReading()
-    let pending = pendingRangeCompaction
-    let hasEarlierReads = pins.hasEarlierEpoch
-    lock.unlock()
-    guard let pending else { return false }
-    compaction.isWaiting = hasEarlierReads
-    guard !hasEarlierReads else { return true }
-    // The phase `storage` records the target as finished.
-    compaction.target = compactionFinished.load(ordering: .relaxed)
-    compaction.phase = .range(pending, from: CompactionCursor(at: pending.key))
-    return true
-  }
-
-  func removeStep(of range: RangeCompaction, from cursor: CompactionCursor, limit: Int) {
-    if let next = compactIndex(at: range.revision, from: cursor, before: range.end, limit: limit) {
-      compaction.phase = .range(range, from: next)
-    } else {
-      compaction.finishedRanges.removeAll { $0.key == range.key && $0.end == range.end }
-      compaction.finishedRanges.append(range)
-    }
   }
 }

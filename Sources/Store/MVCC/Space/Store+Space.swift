@@ -4,7 +4,7 @@ import Synchronization
 
 // The space that the content takes in the store's file, and the space that compactions would free.
 extension Store {
-  /// Publishes the sums of the state at hand. With the lock held.
+  /// Publishes the current sums. The lock must be held.
   func noteSpace() {
     index.publishMemory()
     let live: Int = index.liveSpace

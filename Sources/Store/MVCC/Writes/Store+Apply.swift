@@ -1,4 +1,3 @@
-import CMartletSupport
 package import MartletBase
 package import MartletProto
 import MartletStorage
@@ -29,7 +28,7 @@ extension Store {
       later: DeferredPairs(start: start, bytesMax: pairBytesMax)
     )
     applyPut(request, in: &change, reply: &reply)
-    current = main
+    advance(to: main)
     precondition(reply.count > start)
     return change.later.takePieces(from: &reply)
   }
@@ -53,20 +52,20 @@ extension Store {
     header.write(revision: Revision(finds ? change.main : current), into: &reply)
     applyDelete(request, in: &change, reply: &reply)
     precondition(finds == (change.count > 0))
-    if change.count > 0 { current = change.main }
+    if change.count > 0 { advance(to: change.main) }
     return change.later.takePieces(from: &reply)
   }
 
-  /// Deletes keys that belong together, in this order, in one revision; none when no key is there.
+  /// Deletes the keys in this order, in one revision. It makes no revision if none of them exists.
   package func delete(_ keys: [UnsafeRawBufferPointer]) {
     var change = WriteTransaction(main: current + 1)
-    limitEvents(adding: keys.count)
-    change.deletionsLeft = keys.count
+    events.limit(addingDeletions: keys.count)
+    change.beginDeletion(count: keys.count)
     for key in keys {
       if let record = index.find(key), record.isLive { delete(record, in: &change) }
     }
-    endDeletion(in: &change)
-    if change.count > 0 { current = change.main }
+    change.endDeletion(into: storage)
+    if change.count > 0 { advance(to: change.main) }
   }
 
   /// Makes `revision` the compacted one. Throws `.compacted` or `.futureRevision`.
@@ -77,16 +76,6 @@ extension Store {
   ) throws(StoreError) {
     try compact(Revision(request.revision))
     header.write(revision: Revision(current), into: &reply)
-  }
-
-  /// Makes `revision` the compacted one, without writing a response. Throws `.compacted` or `.futureRevision`.
-  package func compact(_ revision: Revision) throws(StoreError) {
-    if revision.rawValue <= compacted { throw .compacted }
-    if revision.rawValue > current { throw .futureRevision }
-    compacted = revision.rawValue
-    releaseBorrowedKeysSoon()
-    space.compact(at: compacted)
-    noteInStateHash(main: compacted, sub: .max, tag: 2, bytes: nil)
   }
 
   func containsLive(_ span: KeySpan) -> Bool {
@@ -101,28 +90,6 @@ extension Store {
   func checkExists(_ key: UnsafeRawBufferPointer) throws(StoreError) {
     guard index.find(key)?.isLive == true else { throw .keyNotFound }
   }
-}
-
-/// One request's changes: they share the main revision and count up the sub-revision.
-struct WriteTransaction {
-  let main: Int64
-  var count: UInt32 = 0
-  /// The pairs of the response that are read later.
-  var later: DeferredPairs
-  /// How many keys the current operation is still going to delete, if it may delete several.
-  var deletionsLeft: Int = 0
-  /// The tombstones of the current operation that are not in the memtable yet.
-  var run: TombstoneRun?
-
-  init(main: Int64, later: DeferredPairs = DeferredPairs()) {
-    self.main = main
-    self.later = later
-  }
-
-  var nextRevision: ChangeRevision { ChangeRevision(main: main, sub: Int64(count)) }
-
-  /// The revision that a read within the transaction reads at and reports.
-  var readRevision: Int64 { count > 0 ? main : main - 1 }
 }
 
 // The steps that requests and txn operations share. Checks come before them, so only damage can make them fail.
@@ -161,7 +128,7 @@ extension Store {
       value: value,
       lease: lease
     )
-    let size = store(parts, isTombstone: false, in: &change)
+    let size: Int = writer.append(parts, isTombstone: false, in: &change, to: storage, &events)
     index.noteLastPut(pairBytes: size, framingBytes: size - request.key.count - value.count)
     prefixes?.add(index.liveAmount - amountBefore, to: request.key)
     let liveGrowth: Int = index.liveSpace - liveBefore
@@ -196,8 +163,8 @@ extension Store {
       )
     }
     if let single { return delete(single, in: &change) }
-    limitEvents(adding: count)
-    change.deletionsLeft = count
+    events.limit(addingDeletions: count)
+    change.beginDeletion(count: count)
     // Loaded once, which saves a retain and a release per key.
     let space = space
     index.deleteAll(in: span, main: change.main, sub: change.count) {
@@ -205,7 +172,7 @@ extension Store {
     } endLeaf: {
       noteSteps($0)
     }
-    endDeletion(in: &change)
+    change.endDeletion(into: storage)
   }
 
   private func delete(_ record: KeyRecord, in change: inout WriteTransaction) {
@@ -223,7 +190,8 @@ extension Store {
     noteSteps(1)
   }
 
-  /// Does everything for a key that the index has just deleted. Its bytes must be those in the index.
+  /// Writes the tombstone of a key that the index has just deleted, and updates the accounts and the key's lease. The key's bytes
+  /// must be those in the index.
   @inline(__always)
   private func storeTombstone(
     of deleted: KeyIndex.DeletedKey,
@@ -232,8 +200,8 @@ extension Store {
   ) {
     prefixes?.add(PrefixAmount(bytes: -deleted.dataBytes, keys: -1), to: deleted.key)
     let size: Int =
-      borrow(deleted.key, in: &change)
-      ?? store(KeyValueParts(key: deleted.key), isTombstone: true, in: &change)
+      writer.borrow(deleted.key, from: index, pins: pins, in: &change, &events)
+      ?? writer.append(KeyValueParts(key: deleted.key), isTombstone: true, in: &change, to: storage, &events)
     space.addTombstone(
       of: deleted.key,
       at: change.main,
@@ -242,54 +210,6 @@ extension Store {
     )
     StoreStatistics.add(1, to: statistics.deleteCounter)
     if deleted.hadLease { leases?.detach(deleted.key) }
-  }
-
-  /// Encodes a pair into the memtable and notes the change. Returns the pair's length.
-  @discardableResult
-  private func store(
-    _ parts: KeyValueParts,
-    isTombstone: Bool,
-    in change: inout WriteTransaction
-  ) -> Int {
-    var size = 0
-    storage.append(change.nextRevision, tombstone: isTombstone) { writer in
-      parts.encode(into: &writer)
-      size = writer.count
-      note(writer.bytes, isTombstone: isTombstone, in: &change)
-    }
-    return size
-  }
-
-  /// Notes the next change of a request in the state hash and the events.
-  @inline(__always)
-  func note(
-    _ encoded: UnsafeRawBufferPointer,
-    isTombstone: Bool,
-    in change: inout WriteTransaction
-  ) {
-    let revision: ChangeRevision = change.nextRevision
-    noteInStateHash(
-      main: revision.main,
-      sub: UInt64(revision.sub),
-      tag: isTombstone ? 1 : 0,
-      bytes: encoded
-    )
-    if recordsEvents { events.append(revision, isTombstone: isTombstone, encoded: encoded) }
-    change.count += 1
-  }
-
-  /// Resets the state hash, at an entry at which all members do so.
-  package func restartStateHash() {
-    stateHash = 0
-  }
-
-  /// Continues the state hash with main (8 bytes), sub (8), tag (8), all little endian, and `bytes`.
-  func noteInStateHash(main: Int64, sub: UInt64, tag: UInt64, bytes: UnsafeRawBufferPointer?) {
-    let words = (UInt64(bitPattern: main).littleEndian, sub.littleEndian, tag.littleEndian)
-    withUnsafeBytes(of: words) {
-      stateHash = martlet_crc32c(stateHash, $0.baseAddress, $0.count)
-    }
-    if let bytes { stateHash = martlet_crc32c(stateHash, bytes.baseAddress, bytes.count) }
   }
 
   /// Reads the newest pair of a key. If that fails, the store is damaged: the change is finished without the pair, and

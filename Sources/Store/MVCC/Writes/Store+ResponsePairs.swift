@@ -93,7 +93,7 @@ extension Store {
       laterChangeCount: laterChangeCount,
       current: current,
       of: self,
-      generation: generation.load(ordering: .acquiring),
+      generation: generation,
       pin: RevisionPin(revision, in: pins)
     )
   }

@@ -40,11 +40,8 @@ extension Store {
     let beginning = change.later.mark(reply)
     step = 0
     appendTxn(request, &step, in: &change, reply: &reply)
-    current = change.readRevision
-    // Its revision is known only now.
-    headerScratch.removeAll()
-    header.write(revision: Revision(current), into: &headerScratch)
-    change.later.insert(headerScratch.bytes, at: beginning, in: &reply)
+    advance(to: change.readRevision)
+    change.later.insert(writer.encode(header, revision: current), at: beginning, in: &reply)
     return change.later.takePieces(from: &reply)
   }
 

@@ -1,32 +1,50 @@
 package import MartletProto
-import Synchronization
 
-// A change that visits many keys pauses regularly, for readers and for `whilePaused`.
-//
-// The change is still atomic. All of it has the revision `current + 1`, and `current` advances only at its end, so a read at a
-// revision up to `current` finds a deleted key in the key's history. A reader must therefore not assume that the index's newest
-// state is that of `current`: the live counts hold only from the root's `liveSince` on. Compaction waits for the batch's end.
+/// Decides when a change that visits many keys pauses, for readers and for `Store.whilePaused`. Apply thread.
+///
+/// The change is still atomic. All of it has the revision `current + 1`, and `current` advances only at its end, so a read at a
+/// revision up to `current` finds a deleted key in the key's history. A reader must therefore not assume that the index's newest
+/// state is that of `current`: the live counts hold only from the root's `liveSince` on. Compaction waits for the batch's end.
+struct PauseSchedule {
+  fileprivate var stepsPerPause: Int = Store.stepsPerPause
+  fileprivate var whilePaused: (() -> Void)?
+  /// The steps since the batch began or last paused. Invariant: below `stepsPerPause`, unless a pause is due.
+  private var stepCount: Int = 0
+
+  @inline(__always)
+  mutating func reset() { stepCount = 0 }
+
+  /// Returns whether a pause is due.
+  @inline(__always)
+  fileprivate mutating func add(steps: Int) -> Bool {
+    assert(steps >= 0, "\(steps) steps")
+    stepCount += steps
+    return stepCount >= stepsPerPause
+  }
+}
+
 extension Store {
-  /// The number of keys that a batch visits between two pauses.
+  /// The default of `stepsPerPause`.
   package static let stepsPerPause = 1024
   /// Reading a pair counts as this many steps, because it may wait for the disk.
   static let stepsPerRead = 64
 
+  /// The number of keys that a batch visits between two pauses. The simulator lowers it.
+  package var stepsPerPause: Int {
+    get { pauses.stepsPerPause }
+    set { pauses.stepsPerPause = newValue }
+  }
+
+  /// Runs on the apply thread in each pause. It may read the store, but not change it.
+  package var whilePaused: (() -> Void)? {
+    get { pauses.whilePaused }
+    set { pauses.whilePaused = newValue }
+  }
+
   /// Counts the work on `count` keys, and pauses if it is time. The index must be consistent. Apply thread, inside a batch.
   @inline(__always)
   package func noteSteps(_ count: Int) {
-    stepsSincePause += count
-    if stepsSincePause >= stepsPerPause { pause() }
-  }
-
-  @inline(never)
-  private func pause() {
-    stepsSincePause = 0
-    limitEvents(adding: 0)
-    // A read reports the revision of the batch's earlier changes, so no later response may report a lower one.
-    publishedCurrent.store(current, ordering: .releasing)
-    publishedCompacted.store(compacted, ordering: .releasing)
-    lock.admittingReaders { whilePaused?() }
+    if pauses.add(steps: count) { pause() }
   }
 
   /// Whether the index shows a part of a change that `current` does not include yet. With the lock held.

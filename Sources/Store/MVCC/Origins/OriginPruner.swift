@@ -1,47 +1,58 @@
 import Glibc
 import MartletBase
 import MartletStorage
-import Synchronization
 
-// Removes the origins of revisions that compactions have deleted. Flush thread.
-extension Store {
+/// Removes the origins of revisions that a compaction has deleted. Flush thread.
+struct OriginPruner {
   /// The most records that one transaction rewrites.
   private static let prunedRecordsMax = 8
-  /// A record is kept whole if this many random runs of it are needed. Its lost changes then belong to runs that have many, and
-  /// each search may read a page.
+  /// A record is kept whole if this many random runs of it are all needed. Checking every run could read a page for each, and
+  /// would free little.
   private static let sampledRuns = 16
+
+  private let store: Store
+  /// The store's generation when the compaction began. After an install, the pruner changes nothing.
+  private let generation: Int
+  private let compacted: Int64
+
+  init(_ store: Store, generation: Int, compacted: Int64) {
+    self.store = store
+    self.generation = generation
+    self.compacted = compacted
+  }
+
+  private var isCurrent: Bool { store.isUnchanged(since: generation) }
 
   /// Rewrites some records without the runs that have no stored change any more. Returns false when there are none to
   /// rewrite. The compaction's deletions must have been committed. When it throws it can be called again.
-  func pruneOrigins() throws(StorageError) -> Bool {
-    let before = compaction.generation
-    // After a failed attempt, nothing else may be left to do that would make the file readable again.
-    try storage.base.restoreReads()
-    lock.lockForWriting()
-    guard isCompactionCurrent else {
-      lock.unlock()
+  func step() throws(StorageError) -> Bool {
+    // A failed commit can leave the file unreadable, and there may be no other work that would restore it.
+    try store.storage.base.restoreReads()
+    store.lock.lockForWriting()
+    guard isCurrent else {
+      store.lock.unlock()
       return true
     }
-    let table = origins
-    table.releaseRecords(through: flushedRevision.load(ordering: .acquiring))
+    let table = store.origins
+    table.releaseRecords(through: store.flushes.flushedRevision)
     let places =
-      table.recordsToPrune(countMax: Self.prunedRecordsMax, smallBytes: originRecordBytes / 2)
+      table.recordsToPrune(countMax: Self.prunedRecordsMax, smallBytes: store.originRecordBytes / 2)
       ?? 0..<0
     let old = Array(table.closed[places])
     let next = table.firstRevision(ofRecord: places.upperBound)
-    lock.unlock()
+    store.lock.unlock()
     guard !old.isEmpty, let next else { return false }
     func show(_ records: [OriginRecord], insteadOf count: Int) {
       lockRestoringReads()
       table.replace(places.lowerBound..<places.lowerBound + count, with: records)
-      lock.unlock()
+      store.lock.unlock()
     }
     var new: [OriginRecord]
     do throws(StorageError) {
       new = try pruned(old, before: next)
     } catch {
-      guard isUnchanged(since: before) else { return true }
-      throw error.isDamage ? damage.note(error) : error
+      guard isCurrent else { return true }
+      throw error.isDamage ? store.damage.note(error) : error
     }
     var shownCount = old.count
     if new.map(\.runCount) != old.map(\.runCount) {
@@ -50,7 +61,7 @@ extension Store {
       shownCount = new.count
       do throws(StorageError) {
         let changes: MetadataChanges = old.map { ($0.key, nil) } + new.map { ($0.key, $0.bytes) }
-        try storage.commit(metadata: changes) { isUnchanged(since: before) }
+        try store.storage.commit(metadata: changes) { isCurrent }
       } catch {
         show(old, insteadOf: shownCount)
         throw error
@@ -64,8 +75,8 @@ extension Store {
   /// Takes the lock for writing. After a failed commit, a change may hold it while it waits for this thread to make the
   /// file readable again.
   private func lockRestoringReads() {
-    while !lock.tryLockForWriting() {
-      if (try? storage.base.restoreReads()) != nil { return lock.lockForWriting() }
+    while !store.lock.tryLockForWriting() {
+      if (try? store.storage.base.restoreReads()) != nil { return store.lock.lockForWriting() }
       usleep(StoreReader.pauseMicroseconds)
     }
   }
@@ -76,14 +87,13 @@ extension Store {
     before next: Int64
   ) throws(StorageError) -> [OriginRecord] {
     var chunks: [OriginChunk] = []
-    for record in records { chunks.append(try load(record)) }
+    for record in records { chunks.append(try store.load(record)) }
     // The run that was the newest at the compacted revision stays: it has the time from which the history can be read.
-    let target = compaction.target
     let oldestReadable =
-      target < next ? chunks.compactMap { $0.run(notAfter: target)?.first }.last : nil
-    let reader = storage.base.makeReader()
+      compacted < next ? chunks.compactMap { $0.run(notAfter: compacted)?.first }.last : nil
+    let reader = store.storage.base.makeReader()
     let encoder = OriginEncoder()
-    var random = SeededGenerator(seed: UInt64(truncatingIfNeeded: target &+ next))
+    var random = SeededGenerator(seed: UInt64(truncatingIfNeeded: compacted &+ next))
     var result: [OriginRecord] = []
     for chunk in chunks {
       let ranges = chunk.runs.map { $0.first...$0.last }
@@ -92,7 +102,7 @@ extension Store {
       let areStored = isWhole ? ranges.map { _ in true } : try reader.hasChanges(in: ranges)
       for (run, isStored) in zip(chunk.runs, areStored)
       where isStored || run.first == oldestReadable {
-        if let finished = encoder.append(run, of: chunk, fullBytes: originRecordBytes) {
+        if let finished = encoder.append(run, of: chunk, fullBytes: store.originRecordBytes) {
           result.append(finished)
         }
       }

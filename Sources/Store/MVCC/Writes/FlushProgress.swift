@@ -2,19 +2,39 @@ import MartletInjection
 package import MartletStorage
 import Synchronization
 
-// Moving what was applied to the disk.
+/// The state of the flushes that the apply thread and the flush thread share. Thread-safe.
+struct FlushProgress: ~Copyable {
+  private let flushed = Atomic<Int64>(0)
+  private let requested = Atomic<Bool>(false)
+
+  /// The newest revision of the last finished flush.
+  var flushedRevision: Int64 { flushed.load(ordering: .acquiring) }
+
+  fileprivate var isRequested: Bool { requested.load(ordering: .acquiring) }
+
+  /// Asks the apply thread for a seal, which a compaction needs.
+  func request() { requested.store(true, ordering: .releasing) }
+
+  fileprivate func noteSeal() { requested.store(false, ordering: .releasing) }
+
+  fileprivate func noteFlush(through revision: Int64) {
+    flushed.store(revision, ordering: .releasing)
+  }
+}
+
+// Flushes, which move the memtables to the disk.
 extension Store {
   /// Closes the memtable, together with `metadata` and the store's own state, which are stored in
   /// the same transaction. Apply thread, between batches. Returns nil when there is nothing to do.
   package func seal(metadata: MetadataChanges) -> FlushJob? {
-    isFlushWanted.store(false, ordering: .releasing)
+    flushes.noteSeal()
     var state = StoredState()
     state.current = current
     state.compacted = compacted
-    state.compactionFinished = compactionFinished.load(ordering: .acquiring)
+    state.compactionFinished = compactor.finished
     state.stateHash = stateHash
     lock.lockForWriting()
-    origins.releaseRecords(through: flushedRevision.load(ordering: .acquiring))
+    origins.releaseRecords(through: flushes.flushedRevision)
     let changes: MetadataChanges = origins.takeChanges()
     lock.unlock()
     var metadata: MetadataChanges =
@@ -32,7 +52,7 @@ extension Store {
     storage.finish(job)
     let state = job.metadata.last { $0.key == StoredState.key }?.value
     if let state = state.flatMap(StoredState.init(decoding:)) {
-      flushedRevision.store(state.current, ordering: .releasing)
+      flushes.noteFlush(through: state.current)
     }
   }
 
@@ -46,7 +66,12 @@ extension Store {
   /// less memory than the index does for these keys. Apply thread.
   package var backlogBytes: Int { storage.memoryBytes }
 
-  /// Whether a compaction waits for a seal: storage deletes revisions only once what supersedes
-  /// them is on the disk too. Seal soon, however little there is to flush. Any thread.
-  package var wantsFlush: Bool { isFlushWanted.load(ordering: .acquiring) }
+  /// Whether a compaction waits for a seal: storage deletes a revision only once the change that supersedes it is on the disk.
+  /// The owner should then seal soon, however little there is to flush. Any thread.
+  package var wantsFlush: Bool { flushes.isRequested }
+
+  /// Requests a flush if the memtable has borrowed keys, because a compaction has to wait for them. Apply thread.
+  func releaseBorrowedKeysSoon() {
+    if storage.hasActiveRun { flushes.request() }
+  }
 }

@@ -1,13 +1,17 @@
 package import MartletBase
-import Synchronization
 
 /// Remembers how recent the changes were that compactions have removed from one key range. It is not stored, so
 /// everything before the compacted revision of an opened or installed store counts as changed.
 struct CompactedChanges: Sendable {
-  let key: [UInt8]
-  let end: [UInt8]
+  fileprivate let key: [UInt8]
+  fileprivate let end: [UInt8]
   /// No change in the range that the index has forgotten is newer than this.
-  var revision: Int64
+  fileprivate var revision: Int64
+
+  /// Starts again for an installed store, which is compacted to `compacted`.
+  mutating func forget(before compacted: Int64) {
+    revision = compacted - 1
+  }
 
   /// Considers the newest change of a key before a compaction at `compacted`.
   mutating func note(_ record: KeyRecord, before compacted: Int64) {
