@@ -1,6 +1,14 @@
 import MartletBase
 import MartletMVCC
 
+/// Why no response was encoded.
+enum WriteFailure: Error {
+  /// A previous pair cannot be read.
+  case read(StoreError)
+  /// The first revision with wanted events is large. It begins with this hit.
+  case large(firstHit: Int32)
+}
+
 /// Encoded events for one span and one block. A *chunk* is the body of one response. Each form of the events
 /// is encoded only once, however many watches it is sent to.
 struct EncodedResponses: ~Copyable {
@@ -20,7 +28,23 @@ struct EncodedResponses: ~Copyable {
     var shared: SharedBytes?
   }
 
+  /// How much one call of `write` encodes. Sizes are in bytes.
+  struct Bounds {
+    /// No further revision begins once the chunks exceed this.
+    let bytesMax: Int
+    /// Events of several revisions share a chunk up to this size.
+    let chunkBytesMax: Int
+    /// A revision with more is large.
+    let revisionBytesMax: Int
+    let isOneChunk: Bool
+    /// A revision that has turned out large.
+    var largeMain: Int64 = .max
+  }
+
+  /// Invariant: empty between spans.
   private(set) var chunks: [Chunk] = []
+  /// How many events were ever encoded.
+  private(set) var encodedEventCount: Int = 0
   private var scratch = ByteWriter(capacity: 4096)
   /// The chunks of each form.
   private var forms = [Range<Int>?](repeating: nil, count: Watcher.Flags.formCount)
@@ -53,6 +77,7 @@ struct EncodedResponses: ~Copyable {
   /// Removes the chunks in `range`, which must be the last ones.
   mutating func drop(_ range: Range<Int>) {
     guard !range.isEmpty else { return }
+    assert(range.upperBound == chunks.count, "chunks are dropped before later ones")
     let first = chunks[range.lowerBound]
     if first.direct == nil { scratch.truncate(to: first.start) }
     chunks.removeSubrange(range)
@@ -67,10 +92,71 @@ struct EncodedResponses: ~Copyable {
     )
   }
 
+  /// Encodes, as chunks, the hits from `hit` and `revision` on that watches of this form want, and returns the chunks.
+  ///
+  /// It stops between two revisions when the chunks are long enough, and before a large revision. `hit` is then the first that was
+  /// left out. Sizes are known only while encoding, because even a delete can have a long previous pair. Throws with no chunk added.
+  mutating func write(
+    _ hit: inout Int32,
+    of hits: borrowing BlockMatcher,
+    from revision: Int64,
+    _ form: Watcher.Flags,
+    _ bounds: Bounds,
+    _ previousPairs: PreviousPairReader
+  ) throws(WriteFailure) -> Range<Int> {
+    let start = chunks.count
+    /// The revision of the last event, and where it begins in the last chunk.
+    var last: (main: Int64, offset: Int) = (0, 0)
+    var firstWantedHit: Int32 = noIndex
+    var following = hit
+    while following != noIndex {
+      hit = following
+      let frame = hits[hit].frame
+      following = hits[hit].next
+      let main = frame.main
+      guard main >= revision, !form.contains(frame.isDelete ? .noDelete : .noPut) else { continue }
+      if isFull(since: start, main: main, bytesMax: main < bounds.largeMain ? bounds.bytesMax : 0) {
+        break
+      }
+      let bytes = frame.fieldBytes.count
+      if needsNewChunk(since: start, main: main, adding: bytes, bytesMax: bounds.chunkBytesMax) {
+        if bounds.isOneChunk, isFull(since: start, main: main, bytesMax: 0) { break }
+        beginChunk(main: main)
+      }
+      if firstWantedHit == noIndex { firstWantedHit = hit }
+      if main != last.main {
+        last = (main, lastChunkBytes)
+      } else if lastChunkBytes - last.offset > bounds.revisionBytesMax {
+        drop(start..<chunks.count)
+        guard hits[firstWantedHit].frame.main < main else {
+          throw .large(firstHit: firstWantedHit)
+        }
+        hit = firstWantedHit
+        var shorter: Bounds = bounds
+        shorter.largeMain = main
+        return try write(&hit, of: hits, from: revision, form, shorter, previousPairs)
+      }
+      encodedEventCount += 1
+      guard form.contains(.previousPair) else {
+        append(frame)
+        continue
+      }
+      do throws(StoreError) {
+        try previousPairs.withPair(before: frame) { pair in
+          if let pair { append(frame, previous: pair) } else { append(frame) }
+        }
+      } catch {
+        drop(start..<chunks.count)
+        throw .read(error)
+      }
+    }
+    return start..<chunks.count
+  }
+
   /// Whether the chunks from `start` on are long enough to be sent before the next event, which is of
   /// revision `main`. This is false within a revision. If it is true, the last chunk records that events
   /// continue at `main`.
-  mutating func isFull(since start: Int, main: Int64, bytesMax: Int) -> Bool {
+  private mutating func isFull(since start: Int, main: Int64, bytesMax: Int) -> Bool {
     guard chunks.count > start, let last = chunks.last, last.lastMain != main else {
       return false
     }
@@ -80,15 +166,15 @@ struct EncodedResponses: ~Copyable {
   }
 
   /// Whether an event of revision `main` has to begin a new chunk.
-  func needsNewChunk(since start: Int, main: Int64, adding bytes: Int, bytesMax: Int) -> Bool {
+  private func needsNewChunk(since start: Int, main: Int64, adding bytes: Int, bytesMax: Int) -> Bool {
     guard chunks.count > start, let last = chunks.last else { return true }
     return last.lastMain != main && last.count + bytes > bytesMax
   }
 
   /// The length of the last chunk's body.
-  var lastChunkBytes: Int { chunks[chunks.count - 1].count }
+  private var lastChunkBytes: Int { chunks[chunks.count - 1].count }
 
-  mutating func beginChunk(main: Int64) {
+  private mutating func beginChunk(main: Int64) {
     chunks.append(
       Chunk(
         firstMain: main,
@@ -101,7 +187,7 @@ struct EncodedResponses: ~Copyable {
   }
 
   /// Adds an event to the last chunk, encoded as in the block.
-  mutating func append(_ frame: EventFrame) {
+  private mutating func append(_ frame: EventFrame) {
     let index = chunks.count - 1
     if chunks[index].eventCount == 0 {
       chunks[index].direct = frame.fieldBytes
@@ -116,7 +202,7 @@ struct EncodedResponses: ~Copyable {
   }
 
   /// Adds an event to the last chunk, with its key's previous pair.
-  mutating func append(_ frame: EventFrame, previous pair: UnsafeRawBufferPointer) {
+  private mutating func append(_ frame: EventFrame, previous pair: UnsafeRawBufferPointer) {
     let index = chunks.count - 1
     if let direct = chunks[index].direct {
       scratch.append(direct)

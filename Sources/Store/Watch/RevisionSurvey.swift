@@ -5,8 +5,17 @@ struct EventExtent {
   private var puts: ClosedRange<Int64>?
   private var deletes: ClosedRange<Int64>?
 
-  /// Events must be added in order.
-  mutating func add(_ frame: EventFrame) {
+  /// Adds the events of one span and revision, beginning with `firstHit`. They must follow those that were added before.
+  mutating func add(from firstHit: Int32, in hits: borrowing BlockMatcher) {
+    let main: Int64 = hits[firstHit].frame.main
+    var hit: Int32 = firstHit
+    while hit != noIndex, hits[hit].frame.main == main {
+      add(hits[hit].frame)
+      hit = hits[hit].next
+    }
+  }
+
+  private mutating func add(_ frame: EventFrame) {
     let sub = Int64(frame.sub)
     if frame.isDelete {
       deletes = (deletes?.lowerBound ?? sub)...sub

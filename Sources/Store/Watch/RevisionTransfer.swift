@@ -11,7 +11,7 @@ package final class RevisionTransfer: @unchecked Sendable {
   /// Whether the pieces contain previous pairs, which are usually not in memory.
   package let readsPreviousPairs: Bool
   let isFragmented: Bool
-  /// The index of the stream in `WatchHub.streams`, unless it was closed.
+  /// The index of the stream in `WatchTable.streams`, unless it was closed.
   let stream: Int32
   /// The watch, or `noIndex` once it was removed.
   var slot: Int32

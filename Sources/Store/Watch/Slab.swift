@@ -27,6 +27,10 @@ struct Slab<Element: BitwiseCopyable>: ~Copyable {
     nonmutating unsafeMutableAddress { base + Int(slot) }
   }
 
+  /// Valid until the next insertion or removal.
+  @inline(__always)
+  func address(of slot: Int32) -> UnsafeMutablePointer<Element> { base + Int(slot) }
+
   mutating func insert(_ element: Element) -> Int32 {
     if let slot = free.popLast() {
       (base + Int(slot)).initialize(to: element)

@@ -4,23 +4,22 @@ extension WatchHub {
 
   /// Describes a broken invariant; nil if there is none. They hold between any two calls.
   package func findFault() -> String? {
-    guard counts.streams == streams.count - freeStreams.count, counts.watches == watchers.count,
-      ready.count <= counts.slowWatches, counts.slowWatches <= counts.watches
-    else {
-      return "\(watchers.count) watches, of which \(ready.count) are ready, contradict \(counts)"
+    guard catchUp.ready.count <= catchUp.unsyncedCount, catchUp.unsyncedCount <= table.watchCount else {
+      return "\(catchUp.ready.count) watches are ready, which contradicts \(counts)"
     }
-    if recent.through > delivered { return "a recent block was not delivered" }
-    guard hits.isEmpty, touched.isEmpty, damaged.isEmpty, outdated.isEmpty else {
-      return "a block is half delivered"
-    }
-    guard streams.count + counts.watches <= Self.checkedCountMax else { return nil }
+    if catchUp.recent.through > delivered { return "a recent block was not delivered" }
+    guard hits.isEmpty, delivery.isEmpty else { return "a block is half delivered" }
+    guard table.streams.count + counts.watches <= Self.checkedCountMax else { return nil }
     var total: Int = 0
     var unsynced: Int = 0
-    for case let stream? in streams {
+    var transferring: Int = 0
+    for case let stream? in table.streams {
       if let fault = findFault(in: stream) { return "stream \(stream.token): \(fault)" }
       total += stream.watchCount
       unsynced += stream.unsyncedCount
+      if !stream.transfers.isEmpty { transferring += 1 }
     }
+    if transferring != transfers.streamCount { return "the streams with transfers are miscounted" }
     return total == counts.watches && unsynced == counts.slowWatches
       ? nil : "the streams contradict \(counts)"
   }
@@ -36,11 +35,11 @@ extension WatchHub {
     var notified: Int = 0
     var slot: Int32 = stream.head
     while slot != noIndex, total <= stream.watchCount {
-      let watcher: Watcher = watchers[slot]
+      let watcher: Watcher = table[slot]
       let isBehind: Bool = watcher.flags.contains(.unsynced)
-      if find(watcher.id, of: stream) != slot { return "watch \(watcher.id) cannot be found" }
+      if table.find(watcher.id, of: stream) != slot { return "watch \(watcher.id) cannot be found" }
       if watcher.readyIndex != noIndex {
-        guard isBehind, ready.dropFirst(Int(watcher.readyIndex)).first == slot else {
+        guard isBehind, catchUp.ready.dropFirst(Int(watcher.readyIndex)).first == slot else {
           return "watch \(watcher.id) is wrongly listed as ready"
         }
       } else if !watcher.flags.isDisjoint(with: [.inScan, .inReplay]) {

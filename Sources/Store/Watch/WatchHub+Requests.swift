@@ -24,16 +24,17 @@ package enum WatchRefusal {
 // Requests from clients.
 extension WatchHub {
   /// The watch ID in responses that concern no watch.
-  private static let noWatchID: Int64 = -1
+  static let noWatchID: Int64 = -1
 
   /// Creates a watch and responds with `created`, or with the reason for a rejection.
   package func create(_ demand: WatchDemand, on stream: WatchStream) {
     guard stream.slot != noIndex else { return }
     if let refusal = refusal(demand, stream) { return refuse(refusal, on: stream) }
     let now = store.currentRevision.rawValue
-    let slot = add(demand, to: stream, now: now)
+    let slot = table.add(demand, to: stream, now: now)
+    observer?.watchAdded(slot: Int(slot))
     announce(now, on: stream) { head in
-      head.append(field: 2, varint: watchers[slot].id)
+      head.append(field: 2, varint: table[slot].id)
       head.append(field: 3, varint: UInt64(1))
     }
     let wanted = demand.startRevision
@@ -48,17 +49,11 @@ extension WatchHub {
     if demand.startRevision < 0 { return .negativeRevision }
     let span = KeySpan(key: demand.key, rangeEnd: demand.rangeEnd)
     if span.shape == .bounded, compareKeys(demand.key, demand.rangeEnd) >= 0 { return .emptyRange }
-    if demand.watchID != 0, find(demand.watchID, of: stream) != noIndex { return .duplicateID }
+    if demand.watchID != 0, table.find(demand.watchID, of: stream) != noIndex { return .duplicateID }
     let bytesMax: Int = min(limits.watchBytesMax, limits.sharedWatchBytesMax - otherWatchBytes)
-    if counts.watches >= limits.watchesMax || watchBytes >= bytesMax { return .tooMany }
+    if table.watchCount >= limits.watchesMax || watchBytes >= bytesMax { return .tooMany }
     return nil
   }
-
-  /// The memory of this hub's watches, including their keys.
-  package var watchBytes: Int { counts.watches * Self.watchOverheadBytes + index.byteCount }
-
-  /// Memory of a watch besides its span, in bytes: the record and its share of the tables.
-  private static let watchOverheadBytes = MemoryLayout<Watcher>.stride + 24
 
   /// Responds that a watch was not created.
   package func refuse(_ refusal: WatchRefusal, on stream: WatchStream) {
@@ -73,55 +68,10 @@ extension WatchHub {
     }
   }
 
-  private func add(_ demand: WatchDemand, to stream: WatchStream, now: Int64) -> Int32 {
-    var flags: Watcher.Flags = []
-    if demand.noPut { flags.insert(.noPut) }
-    if demand.noDelete { flags.insert(.noDelete) }
-    if demand.previousPair { flags.insert(.previousPair) }
-    if demand.fragment { flags.insert(.fragment) }
-    if demand.progressNotify {
-      flags.insert(.progressNotify)
-      stream.notifyCount += 1
-    }
-    if demand.startRevision > now {
-      flags.insert(.future)
-      stream.hasFuture = true
-    }
-    let span = index.insert(key: demand.key, end: demand.rangeEnd)
-    let slot = watchers.insert(
-      Watcher(
-        id: demand.watchID != 0 ? demand.watchID : freeID(of: stream),
-        next: demand.startRevision > 0 ? demand.startRevision : now + 1,
-        token: stream.token,
-        stream: stream.slot,
-        span: span,
-        flags: flags
-      )
-    )
-    watchers[slot].spanNext = index.spans[span].head
-    if index.spans[span].head != noIndex { watchers[index.spans[span].head].spanPrevious = slot }
-    index.spans[span].head = slot
-    watchers[slot].streamNext = stream.head
-    if stream.head != noIndex { watchers[stream.head].streamPrevious = slot }
-    stream.head = slot
-    ids.insert(Self.hash(stream.token, watchers[slot].id), slot)
-    stream.watchCount += 1
-    stream.watchCountMax = max(stream.watchCountMax, stream.watchCount)
-    counts.watches += 1
-    observer?.watchAdded(slot: Int(slot))
-    return slot
-  }
-
-  private func freeID(of stream: WatchStream) -> Int64 {
-    while find(stream.nextID, of: stream) != noIndex { stream.nextID += 1 }
-    defer { stream.nextID += 1 }
-    return stream.nextID
-  }
-
   /// Ends a watch and responds with `canceled`. As in etcd, an unknown ID gets no response.
   package func cancel(_ id: Int64, on stream: WatchStream) {
     guard stream.slot != noIndex else { return }
-    let slot = find(id, of: stream)
+    let slot = table.find(id, of: stream)
     guard slot != noIndex else { return }
     cancel(slot, of: stream)
     // A progress request may have been waiting for this watch only.
@@ -137,9 +87,9 @@ extension WatchHub {
     guard stream.slot != noIndex else { return }
     var slot = stream.head
     while slot != noIndex {
-      let span = watchers[slot].span
-      let next = watchers[slot].streamNext
-      if !isPermitted(index.spans[span].keyBytes, index.spans[span].endBytes) {
+      let span = table[slot].span
+      let next = table[slot].streamNext
+      if !isPermitted(table.index.spans[span].keyBytes, table.index.spans[span].endBytes) {
         cancel(slot, of: stream, reason: reason)
       }
       slot = next
@@ -160,14 +110,14 @@ extension WatchHub {
 
   /// The revision of the latest range compaction that overlaps a watch's keys; -1 when there is none.
   func rangeCompactedRevision(of slot: Int32) -> Int64 {
-    let span = watchers[slot].span
+    let span = table[slot].span
     return store.rangeCompactions.oldestRevision(
-      of: KeySpan(key: index.spans[span].keyBytes, rangeEnd: index.spans[span].endBytes)
+      of: KeySpan(key: table.index.spans[span].keyBytes, rangeEnd: table.index.spans[span].endBytes)
     )
   }
 
   func cancel(_ slot: Int32, of stream: WatchStream, compacted: Int64 = 0, reason: String = "") {
-    let id = watchers[slot].id
+    let id = table[slot].id
     remove(slot, of: stream)
     announce(store.currentRevision.rawValue, on: stream) { head in
       head.append(field: 2, varint: id)
@@ -182,95 +132,14 @@ extension WatchHub {
   }
 
   /// Sends a response without events.
-  private func announce(
+  func announce(
     _ revision: Int64,
     on stream: WatchStream,
     _ body: (inout ByteWriter) -> Void
   ) {
     stream.announced = max(stream.announced, revision)
-    head.removeAll()
-    output.header.write(revision: Revision(revision), into: &head)
-    body(&head)
+    head.encode(output.header, revision: revision, body)
     guard stream.transfers.first?.hasBegun != true else { return postpone(head.bytes, on: stream) }
     output.send(stream.token, head.bytes, UnsafeRawBufferPointer(start: nil, count: 0))
-  }
-}
-
-// Progress responses, which say that all events up to a revision were sent.
-extension WatchHub {
-  /// Responds that all events up to at least the store's current revision were sent on the stream:
-  /// at once if that is true, otherwise as soon as it is.
-  package func requestProgress(on stream: WatchStream) {
-    guard stream.slot != noIndex else { return }
-    stream.progressTarget = store.currentRevision.rawValue
-    answerProgress(stream)
-    if stream.progressTarget != nil, !stream.isWaiting {
-      stream.isWaiting = true
-      progressWaiters.append(stream)
-    }
-  }
-
-  /// Responds to a pending progress request if all events up to its revision were sent.
-  func answerProgress(_ stream: WatchStream) {
-    guard let target = stream.progressTarget else { return }
-    guard isWritable(stream) else { return awaitWritable(stream) }
-    guard isSynced(stream, at: target) else { return }
-    stream.progressTarget = nil
-    announce(delivered, on: stream) { $0.append(field: 2, varint: Self.noWatchID) }
-  }
-
-  func answerAllProgress() {
-    guard !progressWaiters.isEmpty else { return }
-    for stream in progressWaiters {
-      answerProgress(stream)
-      stream.isWaiting = stream.progressTarget != nil
-    }
-    progressWaiters.removeAll { !$0.isWaiting }
-  }
-
-  /// Whether `delivered` has reached `target`, everything up to `delivered` was sent to all watches of the
-  /// stream, and none of them begins later.
-  private func isSynced(_ stream: WatchStream, at target: Int64) -> Bool {
-    guard stream.unsyncedCount == 0, delivered >= max(target, stream.announced) else {
-      return false
-    }
-    guard stream.hasFuture else { return true }
-    var slot = stream.head
-    while slot != noIndex {
-      if isFuture(slot) { return false }
-      slot = watchers[slot].streamNext
-    }
-    stream.hasFuture = false
-    return true
-  }
-
-  private func isFuture(_ slot: Int32) -> Bool {
-    watchers[slot].flags.contains(.future) && watchers[slot].next > delivered
-  }
-
-  /// Sends progress notifications to the watches that requested them and were sent nothing for an
-  /// interval. Must be called `phaseCount` times per interval, evenly spaced; each stream is served
-  /// by one of these calls.
-  package func notifyIdle() {
-    phase = (phase + 1) % Self.phaseCount
-    for case let stream? in streams where stream.phase == phase && stream.notifyCount > 0 {
-      notifyIdle(stream)
-    }
-  }
-
-  private func notifyIdle(_ stream: WatchStream) {
-    let isTold = isWritable(stream) && delivered >= stream.announced
-    var slot = stream.head
-    while slot != noIndex {
-      let flags = watchers[slot].flags
-      if flags.contains(.progressNotify) {
-        watchers[slot].flags.remove(.busy)
-        if isTold, flags.isDisjoint(with: [.busy, .unsynced]), !isFuture(slot) {
-          let id = watchers[slot].id
-          announce(delivered, on: stream) { $0.append(field: 2, varint: id) }
-        }
-      }
-      slot = watchers[slot].streamNext
-    }
   }
 }

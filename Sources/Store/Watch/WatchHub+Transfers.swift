@@ -7,8 +7,6 @@ package import MartletMVCC
 // A stream's transfers run one after the other, and its other watches wait for all of them. Nothing can be sent within a message,
 // and etcd's client also loses events if another response arrives between two fragments.
 extension WatchHub {
-  /// Bounds the pieces that no stream's buffer accounts for yet, and leaves room in the reader pool.
-  private static let runningTransfersMax: Int = 4
   /// Smaller pieces would save little memory, even with many streams.
   private static let pieceBytesMin: Int = 16 << 10
   /// More than the header and the watch's ID of a response take.
@@ -21,15 +19,12 @@ extension WatchHub {
 
   /// Makes a watch wait for its turn to get a large revision. Does nothing if its filters leave no event.
   func beginTransfer(of revision: LargeRevision, _ extent: EventExtent, to slot: Int32) {
-    guard let subs = extent.subs(for: watchers[slot].flags) else { return }
-    becomeUnsynced(slot, at: revision.main)
-    watchers[slot].flags.insert(.inTransfer)
-    let pieces: EventPieces = makePieces(of: revision, subs, for: watchers[slot])
-    let transfer = RevisionTransfer(pieces, of: revision.main, to: watchers[slot], slot: slot)
-    transfers[slot] = transfer
-    let stream: WatchStream = stream(of: slot)
-    if stream.transfers.isEmpty { transferringStreamCount += 1 }
-    stream.transfers.append(transfer)
+    guard let subs = extent.subs(for: table[slot].flags) else { return }
+    catchUp.markUnsynced(slot, at: revision.main, in: table)
+    let pieces: EventPieces = makePieces(of: revision, subs, for: table[slot])
+    let transfer = RevisionTransfer(pieces, of: revision.main, to: table[slot], slot: slot)
+    let stream: WatchStream = table.stream(of: slot)
+    transfers.add(transfer, to: stream, in: table)
     if stream.transfers.count == 1 { continueTransfers(of: stream) }
   }
 
@@ -38,7 +33,7 @@ extension WatchHub {
     _ subs: ClosedRange<Int64>,
     for watcher: Watcher
   ) -> EventPieces {
-    var selection = EventSelection(revision: revision, subs: subs, span: keys(of: watcher.span))
+    var selection = EventSelection(revision: revision, subs: subs, span: table.keys(of: watcher.span))
     selection.hasPuts = !watcher.flags.contains(.noPut)
     selection.hasDeletes = !watcher.flags.contains(.noDelete)
     selection.hasPreviousPairs = watcher.flags.contains(.previousPair)
@@ -57,46 +52,25 @@ extension WatchHub {
   /// Arranges the next step of a stream that has transfers. After the last, its watches continue.
   func continueTransfers(of stream: WatchStream) {
     guard !stream.isAborted else { return }
-    // A message is completed even if its watch was cancelled.
-    while let first = stream.transfers.first, first.slot == noIndex, first.unsentBytes == 0 {
-      stream.transfers.removeFirst()
-      sendDeferred(on: stream)
-    }
+    while transfers.removeFirstIfDone(of: stream) { sendDeferred(on: stream) }
     guard let first = stream.transfers.first else {
-      transferringStreamCount -= 1
       return output.isWritable(stream.token) ? resume(stream) : awaitOutput(stream)
     }
     guard !first.isDue else { return }
     guard output.isWritable(stream.token) else { return awaitOutput(stream) }
-    first.isDue = true
-    dueTransfers.append(first)
+    transfers.schedule(first)
   }
 
   /// Returns a transfer whose stream takes another piece. Call its `run` on any thread, and pass the outcome to `finish`.
   ///
   /// Call this after `nextWork`, until it returns nil.
   package func nextTransfer() -> RevisionTransfer? {
-    while runningTransferCount < Self.runningTransfersMax, let due = dueTransfers.popFirst() {
-      guard stream(sending: due) != nil else { continue }
-      runningTransferCount += 1
-      return due
-    }
-    return nil
-  }
-
-  /// Nil if the transfer was given up.
-  private func stream(sending transfer: RevisionTransfer) -> WatchStream? {
-    guard Int(transfer.stream) < streams.count, let stream = streams[Int(transfer.stream)],
-      stream.transfers.first === transfer, !stream.isAborted
-    else { return nil }
-    return stream
+    transfers.beginStep(in: table)
   }
 
   /// Takes the outcome of a transfer's step. Pass the failure `.unreadable` only after a pause, because the read is repeated.
   package func finish(_ transfer: RevisionTransfer, _ outcome: EventPieces.Outcome) {
-    runningTransferCount -= 1
-    transfer.isDue = false
-    guard let stream = stream(sending: transfer) else { return }
+    guard let stream = transfers.endStep(of: transfer, in: table) else { return }
     switch outcome {
     case .pending:
       break
@@ -128,9 +102,7 @@ extension WatchHub {
   private func detach(_ transfer: RevisionTransfer) -> Int32? {
     let slot: Int32 = transfer.slot
     guard slot != noIndex else { return nil }
-    transfer.slot = noIndex
-    transfers[slot] = nil
-    watchers[slot].flags.remove(.inTransfer)
+    transfers.detach(slot, in: table)
     return slot
   }
 
@@ -145,31 +117,23 @@ extension WatchHub {
       transfer.unsentBytes -= piece.bytes.count
       output.sendPart(stream.token, piece.bytes)
     } else {
-      head.removeAll()
-      transfer.head.withUnsafeBytes { head.append($0) }
-      if !piece.isLast { head.append(field: 7, varint: UInt64(1)) }
+      head.begin(copying: transfer.head)
+      if !piece.isLast { head.markAsFragment() }
       output.send(stream.token, head.bytes, shared: piece.bytes)
     }
-    counts.eventsSent += piece.eventCount
-    guard transfer.slot != noIndex else { return }
-    watchers[transfer.slot].flags.insert(.busy)
-    observer?.eventsSent(
-      slot: Int(transfer.slot),
-      events: piece.eventCount,
-      bytes: piece.bytes.count
-    )
+    if transfer.slot != noIndex { table[transfer.slot].flags.insert(.busy) }
+    countSent(events: piece.eventCount, bytes: piece.bytes.count, to: transfer.slot)
   }
 
-  /// With `totalBytes`, it begins a message whose events have that length.
+  /// Encodes the head of a transfer's responses. With `totalBytes`, it also begins a message whose events have that length.
   private func begin(_ transfer: RevisionTransfer, totalBytes: Int?) {
-    head.removeAll()
-    output.header.write(revision: Revision(transfer.revision), into: &head)
-    head.append(field: 2, varint: watchers[transfer.slot].id)
+    head.forgetHeader()
+    head.begin(output.header, revision: transfer.revision, id: table[transfer.slot].id)
     transfer.head = [UInt8](head.bytes)
     transfer.hasBegun = true
     guard let totalBytes else { return }
     transfer.unsentBytes = totalBytes
-    output.beginMessage(transfer.token, length: head.count + totalBytes)
+    output.beginMessage(transfer.token, length: transfer.head.count + totalBytes)
     output.sendPart(transfer.token, SharedBytes(transfer.head))
   }
 

@@ -20,7 +20,7 @@ struct WatchedRange: BitwiseCopyable {
   var farthest = noIndex
   /// The first watch of the span.
   var head = noIndex
-  // The first and last event of the current block for this span, as indexes in `WatchHub.hits`; `noIndex`
+  // The first and last event of the current block for this span, as hits of `BlockMatcher`; `noIndex`
   // between blocks.
   var firstHit = noIndex
   var lastHit = noIndex

@@ -9,7 +9,7 @@ struct Watcher: BitwiseCopyable {
   var next: Int64
   /// The token that names the stream for the output.
   var token: UInt64
-  /// The index of the stream in `WatchHub.streams`.
+  /// The index of the stream in `WatchTable.streams`.
   var stream: Int32
   /// The place of the span in the index.
   var span: Int32
@@ -18,15 +18,15 @@ struct Watcher: BitwiseCopyable {
   var spanPrevious = noIndex
   var streamNext = noIndex
   var streamPrevious = noIndex
-  /// The position in `WatchHub.ready`, or `noIndex` when the watch is not in that list.
+  /// The position in `CatchUpQueue.ready`, or `noIndex` when the watch is not in that list.
   var readyIndex = noIndex
   var flags: Flags
 
-  /// The lowest bits are the client's wishes. The others are the state of the watch:
+  /// The lowest bits are the client's options. The others are the state of the watch:
   ///
   /// - synced: not `unsynced`. It may be `future`.
   /// - behind, and its stream takes no data: `unsynced`, and `readyIndex` is `noIndex`.
-  /// - behind, and ready to catch up: `unsynced`, and in `WatchHub.ready`. Only here it may be `inScan` or `inReplay`.
+  /// - behind, and ready to catch up: `unsynced`, and in `CatchUpQueue.ready`. Only here it may be `inScan` or `inReplay`.
   /// - behind, at a large revision: `unsynced` and `inTransfer`.
   struct Flags: OptionSet, BitwiseCopyable {
     let rawValue: UInt16
@@ -79,10 +79,10 @@ package final class WatchStream {
   var announced: Int64 = 0
   /// A progress request waits until all events up to this revision have been sent.
   var progressTarget: Int64?
-  /// Whether the stream is in the hub's list of streams with a waiting progress request.
+  /// Whether the stream is in the hub's `ProgressQueue`.
   var isWaiting = false
   /// The part of the notification interval in which the stream's idle watches are sent their progress.
-  var phase = 0
+  let phase: Int
   /// The large revisions that are to be sent, in order. Only the first is in progress.
   var transfers: Deque<RevisionTransfer> = []
   /// The responses without events that wait for the end of the first transfer, and their size in bytes.
@@ -93,7 +93,8 @@ package final class WatchStream {
   /// The output was told to end the stream. Its transfers stay, so that nothing more is sent.
   var isAborted: Bool = false
 
-  init(token: UInt64) {
+  init(token: UInt64, phase: Int) {
     self.token = token
+    self.phase = phase
   }
 }
