@@ -2,7 +2,7 @@ import Glibc
 import MartletMVCC
 
 /// The keys that are attached to leases: a hash table from key to lease, whose entries also form a
-/// linked list for each lease. It takes about 36 bytes for each key, and the key itself.
+/// linked list for each lease. It takes about 40 bytes for each key, and the key itself, and shrinks when keys are detached.
 ///
 /// Hashes are seeded per process, so that clients cannot choose keys that collide; no output depends on
 /// the order in here.
@@ -15,15 +15,18 @@ final class KeyTable {
     var hash: UInt32
     /// The slot of the lease.
     var lease: UInt32
-    /// Neighbours in the lease's list; `next` also links free entries.
+    /// Neighbours in the lease's list.
     var next: UInt32
     var previous: UInt32
   }
 
-  private var entries: [Entry] = []
-  private var firstFree = KeyTable.none
+  private static let capacityMin: Int = 16
+
+  /// Invariant: the first `count` are in use, because the last entry fills the place of a removed one. It is no array, because
+  /// that cannot shrink without a copy, for which a full member has no memory.
+  private var entries = UnsafeMutableBufferPointer<Entry>(start: nil, count: 0)
   /// Open addressing with linear probing: positions in `entries`, or `none`.
-  private var buckets = [UInt32](repeating: KeyTable.none, count: 16)
+  private var buckets = [UInt32](repeating: KeyTable.none, count: KeyTable.capacityMin)
   private(set) var count = 0
   /// The sum of the keys' lengths.
   private var keyBytes: Int = 0
@@ -43,7 +46,8 @@ final class KeyTable {
   }
 
   deinit {
-    for entry in entries { free(entry.bytes) }
+    for entry in entries.prefix(count) { free(entry.bytes) }
+    free(entries.baseAddress)
   }
 
   private static func hash(_ key: UnsafeRawBufferPointer) -> UInt32 {
@@ -77,7 +81,7 @@ final class KeyTable {
   func attach(_ key: UnsafeRawBufferPointer, to slot: UInt32, _ record: inout LeaseRecord) {
     let hash = Self.hash(key)
     precondition(findBucket(key, hash) == nil, "a key is attached to two leases")
-    if (count + 1) * 4 > buckets.count * 3 { grow() }
+    if (count + 1) * 4 > buckets.count * 3 { resizeBuckets(to: buckets.count * 2) }
     guard let memory = malloc(max(key.count, 1)) else { preconditionFailure("out of memory") }
     if let start = key.baseAddress { memory.copyMemory(from: start, byteCount: key.count) }
     let entry = Entry(
@@ -88,7 +92,9 @@ final class KeyTable {
       next: record.firstKey,
       previous: Self.none
     )
-    let index = add(entry)
+    if count == entries.count { resizeEntries() }
+    let index = UInt32(count)
+    entries.initializeElement(at: count, to: entry)
     if record.firstKey != Self.none { entries[Int(record.firstKey)].previous = index }
     record.firstKey = index
     record.keyCount += 1
@@ -97,15 +103,13 @@ final class KeyTable {
     keyBytes += key.count
   }
 
-  private func add(_ entry: Entry) -> UInt32 {
-    guard firstFree != Self.none else {
-      entries.append(entry)
-      return UInt32(entries.count - 1)
+  /// Makes the capacity a quarter larger than `count`.
+  private func resizeEntries() {
+    let capacity: Int = count + count / 4 + Self.capacityMin
+    guard let memory = realloc(entries.baseAddress, capacity * MemoryLayout<Entry>.stride) else {
+      preconditionFailure("out of memory")
     }
-    let index = firstFree
-    firstFree = entries[Int(index)].next
-    entries[Int(index)] = entry
-    return index
+    entries = .init(start: memory.bindMemory(to: Entry.self, capacity: capacity), count: capacity)
   }
 
   private func insertBucket(_ index: UInt32, _ hash: UInt32) {
@@ -114,11 +118,11 @@ final class KeyTable {
     buckets[position] = index
   }
 
-  private func grow() {
-    buckets = [UInt32](repeating: Self.none, count: buckets.count * 2)
-    for (index, entry) in entries.enumerated() where entry.bytes != nil {
-      insertBucket(UInt32(index), entry.hash)
-    }
+  private func resizeBuckets(to size: Int) {
+    // Freed first, so that both tables are never in memory together.
+    buckets = []
+    buckets = [UInt32](repeating: Self.none, count: size)
+    for index in 0..<count { insertBucket(UInt32(index), entries[index].hash) }
   }
 
   /// Detaches a key from its lease. Does nothing for a key without a lease.
@@ -134,17 +138,34 @@ final class KeyTable {
     if entry.next != Self.none { entries[Int(entry.next)].previous = entry.previous }
     records[Int(entry.lease)].keyCount -= 1
     free(entry.bytes)
-    release(index, at: position)
+    if let moved = remove(index, at: position), moved.previous == Self.none {
+      records[Int(moved.lease)].firstKey = index
+    }
   }
 
-  /// Frees an entry, but not the key's memory, which is the caller's, and closes the gap in the run of
-  /// buckets.
-  private func release(_ index: UInt32, at position: Int) {
-    entries[Int(index)].bytes = nil
-    entries[Int(index)].next = firstFree
-    firstFree = index
-    count -= 1
+  /// Removes an entry that no list refers to any more, and whose bucket is at `position`. The caller owns the key's memory.
+  ///
+  /// Returns the entry that has moved to `index`, if any. If that is the first of its list, the caller must update the list's head.
+  private func remove(_ index: UInt32, at position: Int) -> Entry? {
     keyBytes -= Int(entries[Int(index)].length)
+    removeBucket(at: position)
+    count -= 1
+    let moved: Entry? = index == count ? nil : entries[count]
+    if let moved {
+      entries[Int(index)] = moved
+      if moved.previous != Self.none { entries[Int(moved.previous)].next = index }
+      if moved.next != Self.none { entries[Int(moved.next)].previous = index }
+      var place: Int = bucket(moved.hash)
+      while buckets[place] != count { place = (place + 1) & (buckets.count - 1) }
+      buckets[place] = index
+    }
+    if entries.count > count + count / 2 + 4 * Self.capacityMin { resizeEntries() }
+    if buckets.count > 5 * (count + Self.capacityMin) { resizeBuckets(to: buckets.count / 2) }
+    return moved
+  }
+
+  /// Empties a bucket, and closes the gap in its run of buckets.
+  private func removeBucket(at position: Int) {
     let mask = buckets.count - 1
     var gap = position
     var next = (gap + 1) & mask
@@ -159,41 +180,51 @@ final class KeyTable {
     buckets[gap] = Self.none
   }
 
-  /// Removes at most `countMax` keys of a lease that has ended, from the entry `next` on, and adds their memory to `keys`.
-  func detach(from next: inout UInt32, countMax: Int, into keys: LeaseKeys) {
-    forEach(from: &next, countMax: countMax) { index, entry in
+  /// Removes at most `countMax` keys of a lease that has ended, and adds their memory to `keys`. `first` is the head of its list.
+  func detach(
+    from first: inout UInt32,
+    countMax: Int,
+    into keys: LeaseKeys,
+    _ records: inout [LeaseRecord]
+  ) {
+    for _ in 0..<countMax {
+      let index: UInt32 = first
+      guard index != Self.none else { return }
+      let entry: Entry = entries[Int(index)]
       guard let position = findBucket(bytes(entry), entry.hash) else {
         preconditionFailure("a lease's key is not in the table")
       }
       keys.adopt(bytes(entry))
-      release(index, at: position)
-      return true
+      first = entry.next
+      if first != Self.none { entries[Int(first)].previous = Self.none }
+      guard let moved = remove(index, at: position), moved.previous == Self.none else { continue }
+      if moved.lease == entry.lease {
+        first = index
+      } else {
+        records[Int(moved.lease)].firstKey = index
+      }
     }
   }
 
-  /// Whether `body` accepts the keys of a lease from the entry `next` on, of which it gets at most `countMax`.
+  /// Follows the leases to their new slots, which `slots` has for each old one.
+  func renumberLeases(_ slots: [UInt32]) {
+    for index in 0..<count { entries[index].lease = slots[Int(entries[index].lease)] }
+  }
+
+  /// Whether `body` accepts the keys of a lease from the entry `next` on, of which it gets at most `countMax`. Advances
+  /// `next`, which is `none` at the end.
   func allSatisfy(
     from next: inout UInt32,
     countMax: Int,
     _ body: (UnsafeRawBufferPointer) -> Bool
   ) -> Bool {
-    forEach(from: &next, countMax: countMax) { body(bytes($1)) }
-  }
-
-  /// Follows a lease's list and advances `next`, which is `none` at the end. Returns false if `body` did.
-  @discardableResult
-  private func forEach(
-    from next: inout UInt32,
-    countMax: Int,
-    _ body: (UInt32, Entry) -> Bool
-  ) -> Bool {
-    var count = 0
-    while next != Self.none, count < countMax {
-      let index = next
-      let entry = entries[Int(next)]
+    var visitedCount: Int = 0
+    while next != Self.none, visitedCount < countMax {
+      assert(next < count, "a list leads to a removed entry")
+      let entry: Entry = entries[Int(next)]
       next = entry.next
-      count += 1
-      guard body(index, entry) else { return false }
+      visitedCount += 1
+      guard body(bytes(entry)) else { return false }
     }
     return true
   }
@@ -203,8 +234,8 @@ final class KeyTable {
     var keys: [[UInt8]] = []
     keys.reserveCapacity(Int(record.keyCount))
     var next = record.firstKey
-    forEach(from: &next, countMax: .max) { _, entry in
-      keys.append(Array(bytes(entry)))
+    _ = allSatisfy(from: &next, countMax: .max) { key in
+      keys.append(Array(key))
       return true
     }
     return keys

@@ -25,6 +25,11 @@ struct LeaseHeap {
     entries = []
   }
 
+  /// Follows the leases to their new slots, which `slots` has for each old one. The slots must keep their order.
+  mutating func renumber(_ slots: [UInt32]) {
+    entries = entries.map { Entry(time: $0.time, slot: slots[Int($0.slot)]) }
+  }
+
   /// Adds an entry for each lease at once, in O(n).
   mutating func fill(_ slots: inout [LeaseRecord]) {
     entries = []

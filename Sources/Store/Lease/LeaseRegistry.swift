@@ -98,9 +98,10 @@ extension LeaseRegistry {
     let keys = LeaseKeys(capacity: Int(ended.keyCount))
     var next = ended.firstKey
     while next != KeyTable.none {
-      withState { $0.keys.detach(from: &next, countMax: Self.stepKeysMax, into: keys) }
+      withState { $0.keys.detach(from: &next, countMax: Self.stepKeysMax, into: keys, &$0.slots) }
       if next != KeyTable.none { progress(Self.stepKeysMax) }
     }
+    withState { $0.shrinkIfSparse() }
     keys.sort(progress)
     return keys
   }

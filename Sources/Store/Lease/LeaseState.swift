@@ -29,6 +29,9 @@ struct LeaseState {
     var grantedAt: LogIndex
   }
 
+  /// This many free slots are not worth removing.
+  private static let freeSlotsKept: Int = 16
+
   var count: Int { slotOf.count }
 
   var memoryBytes: Int {
@@ -75,6 +78,27 @@ struct LeaseState {
     slots[Int(slot)].flags = []
     freeSlots.append(slot)
     return ended
+  }
+
+  /// Removes the free slots once they are the majority, so that their memory can hold other data. The leases keep their order.
+  /// All keys of ended leases must have been detached.
+  mutating func shrinkIfSparse() {
+    // The work visits every lease and key, so it waits for a number of revocations in proportion to these.
+    guard freeSlots.count > count + keys.count / 16 + Self.freeSlotsKept else { return }
+    var newSlots = [UInt32](repeating: LeaseRecord.none, count: slots.count)
+    var kept: [LeaseRecord] = []
+    kept.reserveCapacity(count)
+    slotOf = Dictionary(minimumCapacity: count)
+    for (slot, record) in slots.enumerated() where record.flags.contains(.isGranted) {
+      newSlots[slot] = UInt32(kept.count)
+      slotOf[record.stored.id] = UInt32(kept.count)
+      kept.append(record)
+    }
+    nextCheckpointSlot = newSlots.prefix(nextCheckpointSlot).count { $0 != LeaseRecord.none }
+    slots = kept
+    freeSlots = []
+    keys.renumberLeases(newSlots)
+    heap.renumber(newSlots)
   }
 
   mutating func noteChange(_ slot: UInt32) {
