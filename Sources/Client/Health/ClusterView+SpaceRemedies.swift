@@ -32,9 +32,13 @@ extension ClusterView {
   func memorySteps(for member: MemberHealth) -> [Remedy] {
     let raise = Remedy.restart("Or give \(member.label) more memory, and restart it.")
     let space: Martletpb.SpaceReport = member.report?.space ?? .init()
-    // With little in use, the memory is held by keys that the last compaction had to leave, or by gaps between the others.
+    // A member that is full with little in use holds deleted keys, such as those that the last compaction had to leave.
     let holdsRemains: Bool =
       space.isMemoryFull && space.memoryBytesUsed < space.memoryBytesMax / 10 * 9
+      && Self.compactionHelps(
+        used: space.liveMemoryBytes &+ space.historyMemoryBytes,
+        live: space.liveMemoryBytes
+      )
     let helps: Bool =
       holdsRemains || Self.compactionHelps(used: space.memoryBytesUsed, live: space.liveMemoryBytes)
     let keyBytes: Int64 = member.report?.memory?.keyIndexBytes ?? .max

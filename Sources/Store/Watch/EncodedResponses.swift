@@ -166,7 +166,12 @@ struct EncodedResponses: ~Copyable {
   }
 
   /// Whether an event of revision `main` has to begin a new chunk.
-  private func needsNewChunk(since start: Int, main: Int64, adding bytes: Int, bytesMax: Int) -> Bool {
+  private func needsNewChunk(
+    since start: Int,
+    main: Int64,
+    adding bytes: Int,
+    bytesMax: Int
+  ) -> Bool {
     guard chunks.count > start, let last = chunks.last else { return true }
     return last.lastMain != main && last.count + bytes > bytesMax
   }

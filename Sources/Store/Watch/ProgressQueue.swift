@@ -77,7 +77,8 @@ extension WatchHub {
   /// by one of these calls.
   package func notifyIdle() {
     progress.advancePhase()
-    for case let stream? in table.streams where stream.phase == progress.phase && stream.notifyCount > 0 {
+    for case let stream? in table.streams
+    where stream.phase == progress.phase && stream.notifyCount > 0 {
       notifyIdle(stream)
     }
   }

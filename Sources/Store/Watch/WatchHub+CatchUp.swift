@@ -14,7 +14,9 @@ extension WatchHub {
     defer { assert(findFault() == nil, findFault() ?? "") }
     guard catchUp.takeChange() else { return nil }
     replayRecent()
-    guard !scans.isScanning, var scan = scans.begin(for: catchUp.ready, in: table) else { return nil }
+    guard !scans.isScanning, var scan = scans.begin(for: catchUp.ready, in: table) else {
+      return nil
+    }
     scan.limits = limits.revision
     guard scan.part == nil else { return scan }
     previousPairs.prepare(&scan)

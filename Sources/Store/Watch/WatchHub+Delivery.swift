@@ -32,7 +32,9 @@ extension WatchHub {
     while let slot = delivery.damaged.popLast() {
       cancel(slot, of: table.stream(of: slot), reason: Self.corruptReason)
     }
-    while let slot = delivery.outdated.popLast() { cancelCompacted(slot, of: table.stream(of: slot)) }
+    while let slot = delivery.outdated.popLast() {
+      cancelCompacted(slot, of: table.stream(of: slot))
+    }
   }
 
   /// Calls `body` for each span that has events in the block after revision `main`, with the first of them in `hits`.

@@ -4,7 +4,8 @@ extension WatchHub {
 
   /// Describes a broken invariant; nil if there is none. They hold between any two calls.
   package func findFault() -> String? {
-    guard catchUp.ready.count <= catchUp.unsyncedCount, catchUp.unsyncedCount <= table.watchCount else {
+    guard catchUp.ready.count <= catchUp.unsyncedCount, catchUp.unsyncedCount <= table.watchCount
+    else {
       return "\(catchUp.ready.count) watches are ready, which contradicts \(counts)"
     }
     if catchUp.recent.through > delivered { return "a recent block was not delivered" }

@@ -49,7 +49,9 @@ extension WatchHub {
     if demand.startRevision < 0 { return .negativeRevision }
     let span = KeySpan(key: demand.key, rangeEnd: demand.rangeEnd)
     if span.shape == .bounded, compareKeys(demand.key, demand.rangeEnd) >= 0 { return .emptyRange }
-    if demand.watchID != 0, table.find(demand.watchID, of: stream) != noIndex { return .duplicateID }
+    if demand.watchID != 0, table.find(demand.watchID, of: stream) != noIndex {
+      return .duplicateID
+    }
     let bytesMax: Int = min(limits.watchBytesMax, limits.sharedWatchBytesMax - otherWatchBytes)
     if table.watchCount >= limits.watchesMax || watchBytes >= bytesMax { return .tooMany }
     return nil

@@ -33,7 +33,11 @@ extension WatchHub {
     _ subs: ClosedRange<Int64>,
     for watcher: Watcher
   ) -> EventPieces {
-    var selection = EventSelection(revision: revision, subs: subs, span: table.keys(of: watcher.span))
+    var selection = EventSelection(
+      revision: revision,
+      subs: subs,
+      span: table.keys(of: watcher.span)
+    )
     selection.hasPuts = !watcher.flags.contains(.noPut)
     selection.hasDeletes = !watcher.flags.contains(.noDelete)
     selection.hasPreviousPairs = watcher.flags.contains(.previousPair)

@@ -34,6 +34,20 @@ import Testing
     #expect(Assessment(view).commands.first == "martletctl compaction 42")
   }
 
+  @Test(arguments: [(0, "martletctl usage"), (50, "martletctl compaction 42")])
+  func aFullMemberIsCompactedOnlyIfItHasHistory(history: Int64, command: String) {
+    var view = ClusterView("a")
+    view.alarms = [.init(memberID: 101, alarm: .nospace)]
+    view.members[0].report?.space = .init(
+      liveMemoryBytes: 22,
+      historyMemoryBytes: history,
+      memoryBytesUsed: 22,
+      memoryBytesMax: 76,
+      isMemoryFull: true
+    )
+    #expect(Assessment(view).commands.first == command)
+  }
+
   @Test func theAlarmOfAMemberThatIsDownCostsNoHistory() throws {
     var view = ClusterView("a", "b", "c")
     view.alarms = [.init(memberID: 102, alarm: .nospace)]

@@ -20,14 +20,14 @@ import Glibc
 /// Heads decide most comparisons without touching the keys' own memory.
 struct IndexNode: Equatable {
   static let keysMax = 64
-  /// Fewer keys than this and the node looks for a neighbour to merge with.
+  /// An inner node with fewer separators looks for a neighbour to merge with.
   static let keysMin = keysMax / 4
   private static let headsOffset = 48
   private static let keysOffset = headsOffset + keysMax * 8
   private static let childrenOffset = keysOffset + keysMax * 8
   private static let liveCountsOffset = childrenOffset + (keysMax + 1) * 8
   private static let leafBytes = childrenOffset
-  private static let innerBytes = liveCountsOffset + (keysMax + 1) * 8
+  static let innerBytes = liveCountsOffset + (keysMax + 1) * 8
 
   let base: UnsafeMutableRawPointer
 
@@ -36,23 +36,30 @@ struct IndexNode: Equatable {
     self.base = base
   }
 
-  static func make(level: Int) -> IndexNode {
-    let bytes = level == 0 ? leafBytes : innerBytes
-    let node = IndexNode(base: .allocate(byteCount: bytes, alignment: 32))
+  /// A leaf comes from the slab. Inner nodes are too few to leave gaps that matter, and come from malloc.
+  static func make(level: Int, in slab: KeySlab) -> IndexNode {
+    let node = IndexNode(
+      base: level == 0
+        ? slab.allocate(leafBytes, for: .leaf) : .allocate(byteCount: innerBytes, alignment: 32)
+    )
     node.base.initializeMemory(as: UInt64.self, repeating: 0, count: headsOffset / 8)
     node.base.storeBytes(of: UInt16(level), as: UInt16.self)
     return node
   }
 
-  func free() { base.deallocate() }
+  func free(in slab: KeySlab) {
+    if isLeaf {
+      slab.deallocate(base, count: Self.leafBytes, for: .leaf)
+    } else {
+      base.deallocate()
+    }
+  }
 
   @inline(__always)
   var level: Int { Int(base.load(as: UInt16.self)) }
 
   @inline(__always)
   var isLeaf: Bool { base.load(as: UInt16.self) == 0 }
-
-  var bytesReserved: Int { isLeaf ? Self.leafBytes : Self.innerBytes }
 
   @inline(__always)
   var count: Int {

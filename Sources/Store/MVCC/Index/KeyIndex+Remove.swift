@@ -13,14 +13,15 @@ extension KeyIndex {
     leaf.historyMask = (leaf.historyMask & below) | ((leaf.historyMask >> 1) & ~below)
     record.free(in: slab)
     keyCount -= 1
-    if leaf.count < IndexNode.keysMin { rebalance(from: leaf) }
+    rebalance(from: leaf)
   }
 
-  /// Merges nodes that have become small, from `leaf` up along the path of the last descent.
+  /// Merges nodes with their neighbours, from `leaf` up along the path of the last descent. Two leaves merge as soon as they fit
+  /// into one, so that leaves stay half full on average, as `Footprint` assumes.
   private func rebalance(from leaf: IndexNode) {
     var node = leaf
     var step = pathCount
-    while step > 0 && node.count < IndexNode.keysMin {
+    while step > 0 && (node.isLeaf || node.count < IndexNode.keysMin) {
       step -= 1
       let parent = pathNodes[step]
       let position = pathChildren[step]
@@ -28,8 +29,6 @@ extension KeyIndex {
         merge(child: position, of: parent)
       } else if position > 0 && canMerge(parent.children[position - 1], node) {
         merge(child: position - 1, of: parent)
-      } else if node.isLeaf && node.count == 0 && parent.count > 0 {
-        dropEmpty(child: position, of: parent)
       } else {
         return
       }
@@ -43,7 +42,9 @@ extension KeyIndex {
   }
 
   private func canMerge(_ left: IndexNode, _ right: IndexNode) -> Bool {
-    left.count + right.count + (left.isLeaf ? 0 : 1) <= IndexNode.keysMax * 3 / 4
+    left.isLeaf
+      ? left.count + right.count <= IndexNode.keysMax
+      : left.count + right.count + 1 <= IndexNode.keysMax * 3 / 4
   }
 
   /// Moves everything of child `position + 1` into child `position` and frees the former.
@@ -73,16 +74,6 @@ extension KeyIndex {
     parent.liveCounts[position] += parent.liveCounts[position + 1]
     removeChild(position + 1, separator: position, of: parent)
     freeNode(right)
-  }
-
-  /// Frees an empty leaf that no neighbour could take in.
-  private func dropEmpty(child position: Int, of parent: IndexNode) {
-    let leaf = parent.children[position]
-    let separator = max(position - 1, 0)
-    unlink(leaf)
-    parent.keys[separator].freeSeparator(in: slab)
-    removeChild(position, separator: separator, of: parent)
-    freeNode(leaf)
   }
 
   private func unlink(_ leaf: IndexNode) {

@@ -19,8 +19,8 @@ package final class KeyIndex {
   var liveSpace = 0
   /// The total length of the live keys and their values.
   var liveDataBytes = 0
-  /// Bytes held by nodes.
-  var nodeBytes = 0
+  /// Bytes held by inner nodes.
+  private var innerNodeBytes: Int = 0
   /// Bytes held by the older changes of keys.
   var historyBytes: Int = 0
   /// `bytesUsed` and `bytesReserved` as of the last `publishMemory`. They may be read without the lock.
@@ -35,8 +35,7 @@ package final class KeyIndex {
   var pathCount = 0
 
   package init() {
-    root = IndexNode.make(level: 0)
-    nodeBytes = root.bytesReserved
+    root = IndexNode.make(level: 0, in: slab)
     pathNodes = .allocate(capacity: Self.levelsMax)
     pathChildren = .allocate(capacity: Self.levelsMax)
   }
@@ -48,39 +47,41 @@ package final class KeyIndex {
   }
 
   /// The memory of the keys, their histories and the nodes.
-  package var bytesUsed: Int { slab.bytesUsed + nodeBytes + historyBytes }
+  package var bytesUsed: Int { slab.bytesUsed + innerNodeBytes + historyBytes }
 
   /// `bytesUsed` and the free parts of the slab's pages.
-  package var bytesReserved: Int { slab.bytesReserved + nodeBytes + historyBytes }
+  package var bytesReserved: Int { slab.bytesReserved + innerNodeBytes + historyBytes }
 
   func publishMemory() {
     publishedBytesUsed.store(bytesUsed, ordering: .relaxed)
     publishedBytesReserved.store(bytesReserved, ordering: .relaxed)
   }
 
+  /// Frees the memory of a subtree that does not go with the slab's pages.
   private func free(_ node: IndexNode) {
-    if node.isLeaf {
-      for position in 0..<node.count { RevisionHistory.free(node.record(position).history) }
-      for position in 0..<node.count {
-        let length = node.keys[position].count + KeyRecord.headerBytes
-        if length > KeySlab.pooledBytesMax { node.record(position).freeOversized(in: slab) }
-      }
-    } else {
+    guard node.isLeaf else {
       for child in 0...node.count { free(node.children[child]) }
       for position in 0..<node.count { node.keys[position].freeSeparator(in: slab) }
+      return freeNode(node)
     }
-    node.free()
+    for position in 0..<node.count {
+      let record: KeyRecord = node.record(position)
+      if KeyRecord.headerBytes + record.key.count > KeySlab.pooledBytesMax {
+        record.free(in: slab)
+      } else {
+        RevisionHistory.free(record.history)
+      }
+    }
   }
 
   func makeNode(level: Int) -> IndexNode {
-    let node = IndexNode.make(level: level)
-    nodeBytes += node.bytesReserved
-    return node
+    if level > 0 { innerNodeBytes += IndexNode.innerBytes }
+    return IndexNode.make(level: level, in: slab)
   }
 
   func freeNode(_ node: IndexNode) {
-    nodeBytes -= node.bytesReserved
-    node.free()
+    if !node.isLeaf { innerNodeBytes -= IndexNode.innerBytes }
+    node.free(in: slab)
   }
 }
 

@@ -34,6 +34,11 @@ struct KeyPointer {
     self.start = start
   }
 
+  /// The separator in a block of the slab.
+  init(separator block: UnsafeMutableRawPointer) {
+    start = block + Self.separatorHeader
+  }
+
   @inline(__always)
   var tag: UInt32 {
     get { (start - 4).load(as: UInt32.self) }
@@ -53,7 +58,7 @@ struct KeyPointer {
 
   /// A separator that holds a copy of `key`.
   static func makeSeparator(_ key: UnsafeRawBufferPointer, in slab: KeySlab) -> KeyPointer {
-    let pointer = KeyPointer(start: slab.allocate(separatorHeader + key.count) + separatorHeader)
+    let pointer = KeyPointer(separator: slab.allocate(separatorHeader + key.count, for: .separator))
     pointer.tag = makeTag(count: key.count)
     if let base = key.baseAddress {
       pointer.start.copyMemory(from: base, byteCount: key.count)
@@ -62,7 +67,11 @@ struct KeyPointer {
   }
 
   func freeSeparator(in slab: KeySlab) {
-    slab.deallocate(start - Self.separatorHeader, count: Self.separatorHeader + count)
+    slab.deallocate(
+      start - Self.separatorHeader,
+      count: Self.separatorHeader + count,
+      for: .separator
+    )
   }
 }
 
@@ -93,10 +102,16 @@ struct KeyRecord {
     self.pointer = pointer
   }
 
+  /// The record in a block of the slab.
+  @inline(__always)
+  init(block: UnsafeMutableRawPointer) {
+    pointer = KeyPointer(start: block + Self.headerBytes)
+  }
+
   static func make(_ key: UnsafeRawBufferPointer, in slab: KeySlab) -> KeyRecord {
-    let block = slab.allocate(headerBytes + key.count)
+    let block = slab.allocate(headerBytes + key.count, for: .record)
     block.initializeMemory(as: UInt32.self, repeating: 0, count: headerBytes / 4)
-    let record = KeyRecord(KeyPointer(start: block + headerBytes))
+    let record = KeyRecord(block: block)
     record.pointer.tag = KeyPointer.makeTag(count: key.count)
     if let base = key.baseAddress {
       record.pointer.start.copyMemory(from: base, byteCount: key.count)
@@ -106,12 +121,7 @@ struct KeyRecord {
 
   func free(in slab: KeySlab) {
     RevisionHistory.free(history)
-    slab.deallocate(base, count: Self.headerBytes + pointer.count)
-  }
-
-  /// Frees the record's block if it did not come from one of the slab's chunks.
-  func freeOversized(in slab: KeySlab) {
-    slab.deallocate(base, count: Self.headerBytes + pointer.count)
+    slab.deallocate(base, count: Self.headerBytes + pointer.count, for: .record)
   }
 
   @inline(__always)
@@ -227,6 +237,19 @@ struct KeyRecord {
     if modMain <= revision { return modMain == 0 ? nil : newest }
     if let deletedPut, deletedPut.main <= revision { return deletedPut }
     return history?.change(at: revision)
+  }
+
+  /// The newest change up to main revision `revision` and among the first `laterCount` changes of the next one, a tombstone included.
+  @inline(__always)
+  func change(at revision: Int64, plus laterCount: UInt32) -> KeyChange? {
+    laterCount == 0 ? change(at: revision) : change(before: laterCount, of: revision + 1)
+  }
+
+  private func change(before sub: UInt32, of main: Int64) -> KeyChange? {
+    func isEarlier(_ change: KeyChange) -> Bool { (change.main, change.sub) < (main, sub) }
+    if isEarlier(newest) { return newest }
+    if let deletedPut, isEarlier(deletedPut) { return deletedPut }
+    return history?.changes.last(where: isEarlier)
   }
 
   /// Notes the change that follows the newest one. `createMain` and `version` are the new life's.

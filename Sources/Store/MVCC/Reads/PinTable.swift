@@ -11,6 +11,8 @@ final class PinTable: Sendable {
     var epoch = Int.max
     var isRevocable = false
     var isRevoked = false
+    /// Whether a run of tombstones holds the pin.
+    var borrowsKeys: Bool = false
     /// The steps in progress. The watches of a large revision share one pin.
     var useCount: Int = 0
 
@@ -46,6 +48,20 @@ final class PinTable: Sendable {
       }
       state.slots.append(pinned)
       return state.slots.count - 1
+    }
+  }
+
+  /// Like `pin`, for the keys that were deleted at `revision`.
+  fileprivate func pinKeys(deletedAt revision: Int64) -> Int {
+    let slot: Int = pin(revision)
+    state.withLock { $0.slots[slot].borrowsKeys = true }
+    return slot
+  }
+
+  /// The oldest revision whose deleted keys are borrowed; the largest number when none are. The store's lock must be held.
+  var oldestBorrowed: Int64 {
+    state.withLock { state in
+      state.slots.reduce(Int64.max) { $1.borrowsKeys ? min($0, $1.revision) : $0 }
     }
   }
 
@@ -130,7 +146,7 @@ final class RevisionPin: Sendable {
 
 /// Keeps the keys of a run of tombstones in the index, until the object is released.
 ///
-/// Only a compaction beyond a tombstone frees its key, and the pin delays that compaction.
+/// Only a compaction beyond a tombstone frees its key, and the pin delays that compaction. Packing does not move the key either.
 final class BorrowedKeysPin {
   private let pins: PinTable
   private let slot: Int
@@ -138,7 +154,7 @@ final class BorrowedKeysPin {
   /// The store's lock must be held.
   init(deletedAt revision: Int64, _ pins: PinTable) {
     self.pins = pins
-    slot = pins.pin(revision)
+    slot = pins.pinKeys(deletedAt: revision)
   }
 
   deinit {

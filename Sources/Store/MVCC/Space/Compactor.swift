@@ -15,7 +15,8 @@ package struct CompactionLimits: Sendable {
   }
 }
 
-/// Removes the revisions that compactions have made unreachable, in short steps: first from the index, then from the file.
+/// Removes the revisions that compactions have made unreachable, in short steps: first from the index, which it then packs, and
+/// then from the file.
 ///
 /// Only the flush thread uses it, except for `finished`.
 final class Compactor {
@@ -25,6 +26,8 @@ final class Compactor {
     case index(from: CompactionCursor?)
     /// Going through the keys of a range compaction in the index.
     case range(RangeCompaction, from: CompactionCursor)
+    /// Closing the gaps that removed keys have left in the index.
+    case packing(hasBegun: Bool)
     /// Waiting until storage has deleted the dropped revisions, and pruning their origins.
     case storage
   }
@@ -39,6 +42,8 @@ final class Compactor {
     var isDraining: Bool = false
     /// Whether the last step had to wait for a read that began before the compaction, or for a flush.
     var isWaiting: Bool = false
+    /// Whether the index is packed once more after the phase `storage`, whose flush releases the keys that could not be moved.
+    var packsAgain: Bool = false
     /// Dropped from the index and not handed to storage yet. Invariant: empty except in the phases `index` and `range`.
     var dropped: [ChangeRevision] = []
     /// The range compactions whose revisions have been dropped from the index.
@@ -70,6 +75,7 @@ final class Compactor {
   fileprivate var isInIndex: Bool {
     switch work.phase {
     case .index, .range: !work.isDraining
+    case .packing: true
     case .idle, .storage: false
     }
   }
@@ -104,8 +110,16 @@ final class Compactor {
       }
     case .range(let range, let cursor):
       compactRange(range, of: store, from: cursor, limit: limit)
+    case .packing(let hasBegun):
+      work.phase =
+        pack(store, hasBegun: hasBegun, limit: limit) ? .packing(hasBegun: true) : .storage
     case .storage:
       if try deleteDropped(from: store.storage, quotaBytes: quotaBytes) { return true }
+      if work.packsAgain {
+        work.packsAgain = false
+        work.phase = .packing(hasBegun: false)
+        return true
+      }
       let pruner = OriginPruner(store, generation: work.generation, compacted: work.target)
       return try pruner.step() || finish(store)
     }
@@ -177,7 +191,7 @@ final class Compactor {
   }
 
   /// Compacts the next keys of the index, up to `end`, and returns where to continue. Hands the dropped revisions to
-  /// storage when they are many. The last step begins the phase `storage`.
+  /// storage when they are many. The last step begins the next phase.
   private func compactIndex(
     of store: Store,
     at revision: Int64,
@@ -201,17 +215,28 @@ final class Compactor {
       noting: &store.compactedChanges
     )
     store.origins.noteDropped(work.dropped[known...])
-    store.lock.unlock()
     let isLastStep: Bool = next == nil
+    let needsPacking: Bool = isLastStep && store.index.isSparse
+    store.lock.unlock()
     guard isLastStep || work.dropped.count >= limits.droppedMax else { return next }
     StoreStatistics.add(work.dropped.count, to: store.statistics.compactedKeyCounter)
     store.storage.delete(work.dropped) { isCurrent(store) }
     work.dropped.removeAll(keepingCapacity: !isLastStep)
     let waiting: Int = store.storage.waitingDeletions
-    if isLastStep { work.phase = .storage }
+    if isLastStep { work.phase = needsPacking ? .packing(hasBegun: false) : .storage }
+    work.packsAgain = needsPacking
     work.isDraining = !isLastStep && waiting >= limits.waitingMax
     if waiting > 0, isLastStep || work.isDraining { store.flushes.request() }
     return next
+  }
+
+  /// Does one step of packing the index, and returns whether another follows.
+  private func pack(_ store: Store, hasBegun: Bool, limit: Int) -> Bool {
+    store.lock.lockForWriting()
+    defer { store.lock.unlock() }
+    guard isCurrent(store) else { return false }
+    if !hasBegun { store.index.beginPacking() }
+    return store.index.packStep(workMax: limit, borrowedSince: store.pins.oldestBorrowed)
   }
 
   /// Commits one transaction of deletions, unless they have to wait. Returns whether storage has more to do.
@@ -219,7 +244,10 @@ final class Compactor {
     from storage: TieredStorage,
     quotaBytes: Int?
   ) throws(StorageError) -> Bool {
-    let progress = try storage.commitDeletions(countMax: storage.memory.transactionDeletionCountMax, quotaBytes: quotaBytes)
+    let progress = try storage.commitDeletions(
+      countMax: storage.memory.transactionDeletionCountMax,
+      quotaBytes: quotaBytes
+    )
     guard progress != .idle || storage.waitingDeletions > 0 else { return false }
     work.isWaiting = progress != .more
     return true

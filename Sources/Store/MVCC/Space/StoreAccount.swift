@@ -14,7 +14,7 @@ package struct StoreAccount: Equatable, Sendable {
   package var keptMemoryBytes: Int = 0
   /// The memory that the index really uses, including compacted revisions that are not removed yet.
   package var indexBytesUsed: Int = 0
-  /// `indexBytesUsed` and the gaps that only keys of the same lengths can fill.
+  /// `indexBytesUsed` and the gaps that only keys of the same lengths can fill. A compaction closes all but a page of them for each length.
   package var indexBytesReserved: Int = 0
 
   package init() {}

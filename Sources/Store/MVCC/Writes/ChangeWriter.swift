@@ -159,7 +159,8 @@ struct ChangeWriter: ~Copyable {
   }
 
   /// Continues the state hash with `main`, `sub` and `tag`, each as 8 bytes in little endian, and with `bytes`.
-  private mutating func hash(main: Int64, sub: UInt64, tag: UInt64, bytes: UnsafeRawBufferPointer?) {
+  private mutating func hash(main: Int64, sub: UInt64, tag: UInt64, bytes: UnsafeRawBufferPointer?)
+  {
     let words = (UInt64(bitPattern: main).littleEndian, sub.littleEndian, tag.littleEndian)
     withUnsafeBytes(of: words) {
       stateHash = martlet_crc32c(stateHash, $0.baseAddress, $0.count)

@@ -201,7 +201,13 @@ extension Store {
     prefixes?.add(PrefixAmount(bytes: -deleted.dataBytes, keys: -1), to: deleted.key)
     let size: Int =
       writer.borrow(deleted.key, from: index, pins: pins, in: &change, &events)
-      ?? writer.append(KeyValueParts(key: deleted.key), isTombstone: true, in: &change, to: storage, &events)
+      ?? writer.append(
+        KeyValueParts(key: deleted.key),
+        isTombstone: true,
+        in: &change,
+        to: storage,
+        &events
+      )
     space.addTombstone(
       of: deleted.key,
       at: change.main,
