@@ -20,7 +20,8 @@ PATH = f"{pathlib.Path(martletctl_binary()).parent}:{os.environ['PATH']}"
 
 # What only martletctl has.
 OWN = {"top", "slow", "console", "ls", "history", "diff", "edit", "search", "export", "import", "cp", "mv", "usage", "--text",
-       "authority", "certificate", "token", "limit", "scrub", "setting", "standby", "status", "undo", "debug", "--config"}
+       "authority", "certificate", "token", "limit", "scrub", "setting", "standby", "status", "undo", "debug", "--config",
+       "apply", "cluster"}
 # etcdctl has these after 3.5.
 OWN |= {"options", "downgrade", "--auth-jwt-token", "--max-request-bytes", "--max-recv-bytes"}
 

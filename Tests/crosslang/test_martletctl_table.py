@@ -39,6 +39,7 @@ TRIED_IN = {
     "test_load.py": ["slow"],
     "diagnostics/test_bundle.py": ["debug bundle"],
     "test_status.py": ["status"],
+    "access/test_apply.py": ["apply", "cluster export", "cluster schema"],
     "settings/test_setting_effects.py": ["setting list", "setting set", "setting unset"],
     "test_limits.py": ["limit set", "limit list", "limit remove"],
     "credentials/test_own_renewal.py": ["certificate renew"],

@@ -16,7 +16,7 @@ OMITTED = {
         get, ls, watch, search, export, history, diff, lease list, lease timetolive, status, top, debug bundle,
         slow, usage, endpoint hashkv, endpoint health, endpoint status, member list, member can-stop, setting list,
         limit list, alarm list, snapshot save, snapshot status, standby status, auth status,
-        user get, user list, role get, role list, certificate list, token list,
+        cluster export, cluster schema, user get, user list, role get, role list, certificate list, token list,
         authority certificate, authority status, completion bash, completion fish,
         completion powershell, completion zsh, version, martlet version, martlet gateway start,
         martlet grpc-proxy start, martletutl snapshot save, martletutl snapshot status,
@@ -34,7 +34,7 @@ OMITTED = {
         txn, edit, cp, mv, import, lease grant, lease keep-alive, lease revoke, lock, elect,
         make-mirror, check datascale, check perf""",
     "is another way to run a covered command":
-        "console, snapshot restore",
+        "apply, console, snapshot restore",
     "follows damage or a full store, which the simulator and the tests of repairs inject": """
         alarm disarm, alarm resolve, martletutl resync, martletutl set-aside restore,
         martletutl set-aside delete""",

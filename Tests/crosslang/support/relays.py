@@ -1,4 +1,4 @@
-"""Clusters whose members reach each other through relays."""
+"""Relays on loopback, and clusters whose members reach each other through them."""
 
 import contextlib
 import queue
@@ -9,17 +9,15 @@ import time
 from harness import Cluster, Member, free_port
 
 
-class RelayedMember(Member):
-    """Peers reach it through a relay that can delay data and refuse connections."""
+class Relay:
+    """Forwards connections from `outer_port` to `hidden_port`. It can delay data in both directions, and refuse connections."""
 
-    def __init__(self, *arguments, **options):
-        super().__init__(*arguments, **options)
-        self.hidden_port = free_port()
-        self.delay = 0.0
+    def __init__(self, outer_port: int, hidden_port: int, delay: float = 0.0):
+        self.outer_port, self.hidden_port, self.delay = outer_port, hidden_port, delay
         self.open_port()
 
     def open_port(self) -> None:
-        self.sockets = [socket.create_server(("127.0.0.1", self.peer_port))]
+        self.sockets = [socket.create_server(("127.0.0.1", self.outer_port))]
         threading.Thread(target=self.accept, daemon=True).start()
 
     def accept(self) -> None:
@@ -54,11 +52,19 @@ class RelayedMember(Member):
             target.shutdown(socket.SHUT_RDWR)
 
     def close_port(self) -> None:
-        """Ends the connections to the peer port and refuses new ones."""
+        """Ends the connections and refuses new ones."""
         for end in self.sockets:
             with contextlib.suppress(OSError):
                 end.shutdown(socket.SHUT_RDWR)
             end.close()
+
+
+class RelayedMember(Member, Relay):
+    """Peers reach it through a relay."""
+
+    def __init__(self, *arguments, **options):
+        Member.__init__(self, *arguments, **options)
+        Relay.__init__(self, self.peer_port, free_port())
 
     def command(self) -> list[str]:
         flag = "--listen-peer-urls="

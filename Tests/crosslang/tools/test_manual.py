@@ -40,8 +40,8 @@ def test_the_generated_pages_are_current(tmp_path):
     programs = pathlib.Path(martlet_binary()).parent
     subprocess.run([ROOT / "codegen/make-reference", "--programs", programs, "--output", tmp_path],
                    check=True, timeout=300)
-    for name in ("flag", "setting", "command", "metric", "problem"):
-        page = f"{name}-reference.md"
+    references = [f"{name}-reference.md" for name in ("flag", "setting", "command", "metric", "problem")]
+    for page in (*references, "cluster.schema.json"):
         is_current = (tmp_path / page).read_text() == (GUIDES / page).read_text()
         assert is_current, f"{page} is outdated: run codegen/make-reference"
 

@@ -17,7 +17,7 @@ enum CommandTable {
     + ExportCommand.all + ImportCommand.all
     + ScrubCommand.all + StatusCommand.all + BundleCommand.all + UndoCommand.all
     + StandbyCommands.all
-    + LimitCommands.all + SettingCommands.all
+    + LimitCommands.all + SettingCommands.all + ClusterCommands.all
     + RevocationCommands.all + RenewalCommand.all + AuthorityCommands.all + DowngradeCommands.all
     + [options]
 
@@ -41,7 +41,9 @@ enum CommandTable {
     "Coordination": ["lease", "lock", "elect"],
     "Monitoring": ["status", "console", "top", "slow", "usage", "endpoint", "check", "debug"],
     "Members": ["member", "move-leader"],
-    "Maintenance": ["setting", "limit", "compaction", "defrag", "scrub", "alarm", "downgrade"],
+    "Maintenance": [
+      "apply", "cluster", "setting", "limit", "compaction", "defrag", "scrub", "alarm", "downgrade",
+    ],
     "Backup": ["snapshot", "standby", "make-mirror"],
     "Security": ["auth", "user", "role", "certificate", "token", "authority"],
     "This program": ["completion", "options", "version"],

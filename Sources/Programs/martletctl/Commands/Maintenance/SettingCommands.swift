@@ -37,7 +37,9 @@ enum SettingCommands {
   ]
 
   /// The members may take several seconds to try a target that does not respond.
-  private static let timeoutMin = Duration.seconds(20)
+  static func timeout(of invocation: Invocation) -> Duration {
+    invocation.flags.isSet("command-timeout") ? invocation.timeout : .seconds(20)
+  }
 
   private static func list(_ invocation: Invocation) async throws {
     guard invocation.arguments.isEmpty else {
@@ -62,19 +64,30 @@ enum SettingCommands {
     guard !text.isEmpty else {
       throw Failure.badArguments("the value is empty").adding("to remove it, use setting unset")
     }
+    // The server converts sizes with the same parser, but during an upgrade, a member of 0.7.0 takes only integers.
     let bytes: Int64? = name.hasSuffix("-bytes") ? ByteCount.parse(text) : nil
     let value: String = bytes.map { String($0) } ?? text
     try await withSettings(invocation) { settings in
       let checks: Bool = !invocation.flags.bool("force")
-      if checks, name == "auto-compaction-mode", value == "revision" {
-        let list: ClusterSettings.List = try await settings.list()
-        try checkRetentionFlags(list)
-        try checkRetentionSetting(list)
-      }
-      if checks, name == "backup-retention" { try checkBackupRetention(value) }
+      if checks { try await check(name, value, keepsRetention: true, settings) }
       try await settings.set(name, to: value, checksMembers: checks)
       await confirm("Setting \(name) is \(value)", of: name, settings, invocation)
     }
+  }
+
+  /// Refuses a value that is valid, but probably discards more than is intended.
+  static func check(
+    _ name: String,
+    _ value: String,
+    keepsRetention: Bool,
+    _ settings: ClusterSettings
+  ) async throws {
+    if name == "auto-compaction-mode", value == "revision" {
+      let list: ClusterSettings.List = try await settings.list()
+      try checkRetentionFlags(list)
+      if keepsRetention { try checkRetentionSetting(list) }
+    }
+    if name == "backup-retention" { try checkBackupRetention(value) }
   }
 
   /// Whoever writes `6m` usually means months.
@@ -153,11 +166,9 @@ enum SettingCommands {
     _ invocation: Invocation,
     _ body: (ClusterSettings) async throws -> Value
   ) async throws -> Value {
-    let isChosen: Bool = invocation.flags.isSet("command-timeout")
-    return try await invocation.withConnection { connection in
+    try await invocation.withConnection { connection in
       do {
-        let deadline: Duration = isChosen ? invocation.timeout : timeoutMin
-        return try await body(connection.client.settings.withDeadline(deadline))
+        return try await body(connection.client.settings.withDeadline(timeout(of: invocation)))
       } catch let error as ClientError where error.isUnimplemented {
         throw Failure(.error, "this server has no settings; they require Martlet")
       }
