@@ -23,7 +23,7 @@ package struct ReplicaConfiguration: Sendable {
   /// Whether a leader makes a learner that has caught up a voter by itself.
   package var promotesLearners = false
 
-  /// Leadership moves to the healthy voter with the highest value; see `LeaderPreference`.
+  /// Leadership moves to the healthy voter with the highest value; see `LeadershipPolicy`.
   package var leaderPriority = 0
 
   /// Whether the first election timeout is shortened once another voter is connected.

@@ -111,7 +111,7 @@ extension ReplicaMachine {
 
   private func handle(_ soft: SoftState) {
     if soft.leader != .none && soft.leader != status.leader { status.leaderChanges += 1 }
-    if soft.leader != .none { preference.noteLeader(soft.leader, tick: tickCount) }
+    if soft.leader != .none { leadership.note(leader: soft.leader, tick: tickCount) }
     status.leader = soft.leader
     status.role = soft.role
     // This must happen before any entry of the new leader is applied: that leader alone decides when

@@ -70,7 +70,7 @@ package final class ReplicaMachine {
   var repairs: RepairProgress
   /// The commit index at the start if this member is the only voter there, as after a forced recovery; otherwise zero.
   let soleVoterIndex: LogIndex
-  var preference: LeaderPreference
+  var leadership: LeadershipPolicy
   var compactions = PendingCompactions()
   var space = SpaceState()
   /// Nil when automatic compaction is disabled.
@@ -122,7 +122,11 @@ package final class ReplicaMachine {
     let commit: LogIndex = restored.hardState.commit
     let voters = Recovery.membership(through: commit, from: tables.members, restored).state.voters
     soleVoterIndex = voters == [configuration.memberID] ? commit : .zero
-    preference = LeaderPreference(configuration)
+    leadership = LeadershipPolicy(
+      memberID: configuration.memberID,
+      priority: configuration.leaderPriority,
+      electionTimeoutTicks: configuration.raft.electionTimeoutTicks
+    )
     reads = LinearizableReads(firstNumber: seed)
     compactionPolicy = configuration.compaction.map { CompactionPolicy($0) }
     unflushedBytesMax = (configuration.memtableBytesMax, configuration.storageBacklogBytesMax)
@@ -180,19 +184,21 @@ package final class ReplicaMachine {
 
   // MARK: Inputs
 
-  /// Advances the member's time by one tick; see `ReplicaConfiguration.ticksPerSecond`.
-  package func tick() {
+  /// Advances the member's time by one tick; see `ReplicaConfiguration.ticksPerSecond`. Returns the decision about
+  /// leadership that the tick has carried out.
+  @discardableResult
+  package func tick() -> LeadershipDecision {
     checkBetweenTurns()
     tickCount += 1
-    watchDisk()
+    let decision: LeadershipDecision = reviewLeadership(.tick)
     raft.tick()
-    followPriorities()
     expireHeld()
     if tickCount % UInt64(configuration.raft.electionTimeoutTicks) == 0 { reviewSent() }
     tickRetention()
     maintainLeases()
     tickMembers()
     raiseDivergenceAlarmIfDue()
+    return decision
   }
 
   /// Handles a message from a peer. Throws for a message that is the peer's fault, and drops it.
@@ -209,7 +215,7 @@ package final class ReplicaMachine {
     if message.kind == .timeoutNow, message.context == RaftMessage.contextChosen,
       message.term == raft.term
     {
-      preference.pin(term: raft.term.next, tick: tickCount)
+      leadership.noteChosen(for: raft.term.next, tick: tickCount)
     }
     try step(message)
   }
@@ -244,7 +250,7 @@ package final class ReplicaMachine {
     if InjectedBug.failedSyncCounts.isOn { completeWrites(through: .max) }
     logWrites.hasFailed = true
     logWrites.isDiskFull = isDiskFull
-    raft.stepDown()
+    reviewLeadership(.logFailed)
   }
 
   /// Reports that the log can be written again.

@@ -274,7 +274,7 @@ package actor PodRunner {
       try await set.save(record)
       tokens[ordinal] = nil
     case .remove(let id): try await leader?.remove(id)
-    case .transferLeadership(let id): try await leader?.transferLeadership(to: id)
+    case .transferLeadership(let ids): try await leader?.transferLeadership(toOneOf: ids)
     }
   }
 }

@@ -29,5 +29,5 @@ package enum PodAction: Equatable, Sendable {
   /// Add a learner unless it exists, and save the observed record with the verdict `admitted`.
   case admit(ordinal: Int, MemberID)
   case remove(MemberID)
-  case transferLeadership(to: MemberID)
+  case transferLeadership(toOneOf: [MemberID])
 }

@@ -36,7 +36,7 @@ extension PodMachine {
     return current?.hasStarted == true ? nil : .admit(ordinal: ordinal, volume.id)
   }
 
-  private mutating func departure(_ cluster: Leadership, _ set: SetView) -> PodAction? {
+  private func departure(_ cluster: Leadership, _ set: SetView) -> PodAction? {
     func isLeaving(_ member: Leadership.Member) -> Bool {
       member.ordinal.map(set.isLeaving) == true
     }
@@ -46,9 +46,8 @@ extension PodMachine {
     let connected = staying.filter(\.isConnected)
     guard connected.count * 2 > max(staying.count, set.replicas) else { return nil }
     if set.isLeaving(ordinal) {
-      // At random, because one of them may be unable to lead.
-      let successor = connected.filter { $0.ordinal != nil }.randomElement(using: &random)
-      return successor.map { .transferLeadership(to: $0.id) }
+      let successors: [MemberID] = connected.filter { $0.ordinal != nil }.map(\.id)
+      return successors.isEmpty ? nil : .transferLeadership(toOneOf: successors)
     }
     // In this order, every membership on the way has a connected majority.
     return (leaving.first { !$0.isConnected } ?? leaving.first).map { .remove($0.id) }

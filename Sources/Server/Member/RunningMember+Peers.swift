@@ -64,12 +64,9 @@ extension RunningMember {
     handlers.clusterLevel = { status.featureLevel }
     handlers.offered = { mailbox.post(.offered($0, $1)) }
     handlers.priority = { mailbox.post(.priority($0, $1)) }
-    handlers.distant = { mailbox.post(.distant($0, near: $1)) }
+    handlers.distant = { mailbox.post(.leadership(.peerDistant($0, near: $1))) }
     handlers.down = { mailbox.post(.down($0)) }
-    handlers.portUnreachable = {
-      // Followers need the leader's port to renew leases. Only a leader has anything to do here.
-      mailbox.post(.transferLeadership(nil, patienceNanoseconds: 1_000_000_000) { _ in })
-    }
+    handlers.portUnreachable = { mailbox.post(.leadership(.portUnreachable)) }
     handlers.requests = requests
     handlers.requests.hashAtIndex = { request, _ throws(RPCStatus) in
       try await HashChecker.answer(request, mailbox)

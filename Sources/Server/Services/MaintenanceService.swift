@@ -98,11 +98,12 @@ final class StoreMaintenanceService: MaintenanceService {
     }
     if target == shared.memberID { return call.respond(with: Etcdserverpb.MoveLeaderResponse()) }
     let isPosted = shared.local.replica.post(
-      .transferLeadership(target, patienceNanoseconds: Self.transferPatience) { outcome in
+      .transferLeadership(.requested(target), patienceNanoseconds: Self.transferPatience) {
+        outcome in
         switch outcome {
         case .done: loop.calls.respond(id, Etcdserverpb.MoveLeaderResponse())
         case .notLeader: loop.calls.finishCall(id, RPCStatus(.notLeader))
-        case .failed: loop.calls.finishCall(id, RPCStatus(.timeout))
+        case .refused, .failed: loop.calls.finishCall(id, RPCStatus(.timeout))
         }
       }
     )

@@ -149,9 +149,9 @@ extension PodSimulation {
         cluster.members.remove(at: index).ordinal ?? 0 < set.replicas ? .replacement : .departure
       )
       cluster.removed.insert(id)
-    case .transferLeadership(let id):
+    case .transferLeadership(let ids):
       reached.insert(.transfer)
-      cluster(ledBy: pod)?.leader = id
+      cluster(ledBy: pod)?.leader = random.pick(ids)
     }
     note("pod \(pod.ordinal): \(action)")
   }

@@ -32,6 +32,7 @@ extension InjectedBug {
     case .rotationHurried: .credentials
     case .lagUnnoticed: .silentWatch
     case .leaderOverlooked: .succession
+    case .linksOverridePriority: .leadership
     }
   }
 

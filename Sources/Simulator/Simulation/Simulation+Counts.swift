@@ -11,6 +11,8 @@ extension Simulation {
     case failovers
     case falseFailovers
     case priorityTransfers
+    case otherTransfers
+    case settledLeaderships
     case readReplicaAnswers
     case faults
     case messages

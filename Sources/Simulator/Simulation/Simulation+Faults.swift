@@ -179,7 +179,7 @@ extension Simulation {
   private func transferLeadership() throws {
     guard let leader, let target = nodes.randomElement(using: &random) else { return }
     note("leadership is handed over", leader, UInt64(target.number))
-    try leader.member?.input { _ = $0.machine.transferLeadership(to: target.id) }
+    try leader.member?.input { $0.review(.requested(target.id)) }
   }
 
   func slowDisk(_ node: SimulatedNode) {

@@ -13,9 +13,8 @@ struct LeadershipPlan {
 
   /// Nil in runs with an unrelated injected bug, whose detection it would only delay.
   init?(seed: UInt64, broken: InjectedBug?) {
-    guard broken == nil || broken == .readsTrustPromise || broken == .readWithoutQuorum else {
-      return nil
-    }
+    let related: [InjectedBug] = [.readsTrustPromise, .readWithoutQuorum, .linksOverridePriority]
+    guard broken.map(related.contains) ?? true else { return nil }
     var random = SeededGenerator(seed: seed ^ 0x1EAD << 48)
     advancesFirstTimeout = !random.oneIn(4)
     hasReadReplicas = random.oneIn(2)
@@ -54,17 +53,17 @@ extension Simulation {
   func scheduleLeadershipFault() {
     later(milliseconds(500, 9000)) { [unowned self] in
       guard isFaulty else { return }
-      if let leader { injectFault(around: leader) }
+      if let leader { try injectFault(around: leader) }
       scheduleLeadershipFault()
     }
   }
 
-  private func injectFault(around leader: SimulatedNode) {
+  private func injectFault(around leader: SimulatedNode) throws {
     count(.faults)
     if scenario == .readWithoutQuorum || (scenario == nil && random.oneIn(4)) {
       return isolateWithReader(leader)
     }
-    switch random.below(5) {
+    switch random.below(scenario == nil ? 7 : 5) {
     case 0:
       stop(leader, isPowerLost: false, restartAfter: milliseconds(1, 3000))
     case 1:
@@ -74,6 +73,8 @@ extension Simulation {
       // A firewall rejects the leader's connections, while its clients still reach it.
       isolateLeader()
       for peer in nodes { reportDown(leader, to: peer) }
+    case 5: try leader.member?.input { $0.review(.portUnreachable) }
+    case 6: try reportDistantPeers(to: leader) { $0 === leader }
     default:
       slowReadReplicas()
     }

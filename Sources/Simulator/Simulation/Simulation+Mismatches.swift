@@ -181,7 +181,7 @@ extension Simulation {
         if member.node.variant != .right, !random.oneIn(8),
           let right = nodes.first(where: { voters.contains($0.id) && $0.variant == .right })
         {
-          _ = member.machine.transferLeadership(to: right.id)
+          member.review(.requested(right.id))
           return
         }
         member.tasks.start { [unowned self] in await keepData(of: member) }

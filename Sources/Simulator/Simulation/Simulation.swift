@@ -9,7 +9,7 @@ import MartletReplica
 /// its seed.
 ///
 /// A run has two phases. In the first there are faults, and no rule may be broken. In the second all faults
-/// have healed, and the cluster must answer requests and come to rest.
+/// have healed, and the cluster must answer requests and come to rest. Some runs then add a `SettlingPhase`.
 package final class Simulation {
   package let seed: UInt64
   /// The bug for which the cluster and its faults are chosen. It is not injected in a control.
@@ -83,6 +83,8 @@ package final class Simulation {
   let leadershipPlan: LeadershipPlan?
   /// When a leader has last handed over by priority, which also happens after the faults have ended.
   var lastPriorityTransfer: UInt64 = 0
+  /// Nil until that phase begins.
+  var settling: SettlingPhase?
 
   /// Whether faults are being injected.
   var isFaulty = true
@@ -205,7 +207,12 @@ package final class Simulation {
           throw Violation(.backupReport, "a restore does not end")
         }
       }
-      if mayFork { try fork() }
+      if maySettle {
+        eventCount = 0
+        try checkLeadershipSettles()
+      } else if mayFork {
+        try fork()
+      }
     } catch let violation as Violation {
       throw violation
     } catch {

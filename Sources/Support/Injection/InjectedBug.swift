@@ -93,5 +93,7 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   case lagUnnoticed
   /// A recovery disregards the leader that the other members report.
   case leaderOverlooked
+  /// A leader with slow links hands over to a voter with a lower priority.
+  case linksOverridePriority
 }
 #endif

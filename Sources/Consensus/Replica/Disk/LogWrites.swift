@@ -14,7 +14,6 @@ struct LogWrites {
   private var unwrittenHardState: HardState?
   /// Messages that may be sent once the writes up to their Ready are durable.
   private var delayed: [(sequence: UInt64, message: RaftMessage)] = []
-  private(set) var stalledTicks = 0
   private(set) var pace: DiskPace
   /// Whether the log cannot be written because the disk is full.
   var isDiskFull = false
@@ -62,12 +61,6 @@ struct LogWrites {
     let oldestWrite = inFlight.first?.sequence ?? .max
     for item in delayed where item.sequence < oldestWrite { messages.append(item.message) }
     delayed.removeAll { $0.sequence < oldestWrite }
-  }
-
-  /// Called with each tick. Returns the number of consecutive ticks, this one included, at which the disk was stalled.
-  mutating func countTick(isStalled: Bool) -> Int {
-    stalledTicks = isStalled ? stalledTicks + 1 : 0
-    return stalledTicks
   }
 
   /// Describes a broken invariant; nil if there is none.

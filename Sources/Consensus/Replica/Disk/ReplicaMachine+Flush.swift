@@ -56,7 +56,7 @@ extension ReplicaMachine {
   /// lead.
   package func flushFailedForSpace() {
     flushes.noteDiskFull()
-    if hasFullBacklog, !isAlone { raft.stepDown() }
+    reviewLeadership(.flushFailed)
   }
 
   /// Whether applying waits for the flusher, so that memory stays bounded. A nearly full member cannot hold the writes that follow a

@@ -6,6 +6,8 @@ package struct LeadershipTransfer {
   package enum Outcome: Sendable {
     case done
     case notLeader
+    /// No transfer has begun, for example because no voter can take over.
+    case refused
     case failed
   }
 
@@ -14,7 +16,7 @@ package struct LeadershipTransfer {
   /// Since when there has been no leader, by the replica's clock; nil while there is one.
   private var leaderlessSince: UInt64?
 
-  /// Follows a transfer that `ReplicaMachine.transferLeadership` has begun. The target may fail when
+  /// Follows a transfer that `ReplicaMachine.reviewLeadership` has begun. The target may fail when
   /// this member has already stepped down for it, so the transfer counts as failed when there is no
   /// leader for `patienceNanoseconds` and the time that slow disks add to an election.
   package init(to target: MemberID, patienceNanoseconds: UInt64) {

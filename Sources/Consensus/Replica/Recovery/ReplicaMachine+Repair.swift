@@ -68,12 +68,11 @@ extension ReplicaMachine {
     status.condition = .stopped
     status.readsAreLocal = false
     // This message depends on no data, and saves the others an election timeout.
-    if raft.role == .leader, let next = transferCandidate {
+    if case .stepDown(_, let next?) = reviewLeadership(.damageFound) {
       output.messages = [
         RaftMessage(.timeoutNow, from: configuration.memberID, to: next, term: raft.term)
       ]
     }
-    raft.stepDown()
     status.role = .follower
     status.leader = .none
     updateLeaseLeadership()

@@ -70,12 +70,9 @@ struct OpenMember: Sendable {
     try await local.change(MembershipChange(.remove, id))
   }
 
-  func transferLeadership(to id: MemberID) async throws {
-    let outcome = await local.replica.ask(ifStopped: .notLeader) {
-      .transferLeadership(id, patienceNanoseconds: local.electionTimeoutNanoseconds, $0)
-    }
-    guard case .done = outcome else {
-      throw PodError("member \(id) has not taken over the leadership")
+  func transferLeadership(toOneOf ids: [MemberID]) async throws {
+    guard await local.transferLeadership(.podLeaving(successors: ids)) == .done else {
+      throw PodError("none of the members \(ids) has taken over the leadership")
     }
   }
 }

@@ -59,20 +59,19 @@ extension LocalMember {
 
   private static let leaderCheckInterval = Duration.milliseconds(100)
 
-  /// If this member is the leader, transfers leadership to the most up-to-date voter, so that the others need not
-  /// wait for an election timeout after it has stopped.
+  /// If this member is the leader, transfers leadership, so that the others need not wait for an election after it has stopped.
+  /// `LeadershipPolicy` limits the attempts, each of which takes at most about an election timeout.
   package func handOverLeadership() async {
-    for _ in 0..<(status.integrity.damage == nil ? Self.handOversMax : 1) {
-      let current = status.current
-      guard current.role == .leader, !current.readsAreLocal else { return }
-      let outcome = await replica.ask(ifStopped: .notLeader) {
-        .transferLeadership(nil, patienceNanoseconds: electionTimeoutNanoseconds, $0)
-      }
-      if case .done = outcome { return }
+    let event = LeadershipEvent.stopping(isDamaged: status.integrity.damage != nil)
+    while status.current.role == .leader, !status.current.readsAreLocal {
+      guard await transferLeadership(event) == .failed else { return }
     }
   }
 
-  /// The maximum number of attempts of `handOverLeadership`. Each takes at most about an election timeout. A damaged
-  /// member makes only one.
-  private static let handOversMax = 3
+  /// Reports a cause to leave, and waits for the outcome of the transfer.
+  package func transferLeadership(_ event: LeadershipEvent) async -> LeadershipTransfer.Outcome {
+    await replica.ask(ifStopped: .notLeader) {
+      .transferLeadership(event, patienceNanoseconds: electionTimeoutNanoseconds, $0)
+    }
+  }
 }

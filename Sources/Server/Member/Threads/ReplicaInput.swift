@@ -23,11 +23,12 @@ extension ReplicaThread {
     case whenUpToDate(@Sendable (_ isCurrent: Bool) -> Void)
     /// Like `whenUpToDate`, but waits only until a quorum has confirmed the leader.
     case whenLeaderIsConfirmed(@Sendable (_ isConfirmed: Bool) -> Void)
-    /// Hands leadership to a member, or to the most up-to-date voter if none is named. Calls back, in the
-    /// replica's turns, once that is done or has failed. It has failed, among other cases, when there was no
-    /// leader for `patienceNanoseconds`.
+    /// See `ReplicaMachine.reviewLeadership`.
+    case leadership(LeadershipEvent)
+    /// Like `leadership`, and calls back, in the replica's turns, with the outcome of the transfer. It has failed, among other cases,
+    /// when there was no leader for `patienceNanoseconds`.
     case transferLeadership(
-      MemberID?,
+      LeadershipEvent,
       patienceNanoseconds: UInt64,
       @Sendable (LeadershipTransfer.Outcome) -> Void
     )
@@ -45,8 +46,6 @@ extension ReplicaThread {
     case priority(MemberID, Int?)
     /// See `ReplicaMachine.peerIsDown`.
     case down(MemberID)
-    /// See `ReplicaMachine.peerIsDistant`.
-    case distant(MemberID, near: [MemberID])
     /// See `ReplicaMachine.isLagging`.
     case lagging(Bool)
     /// Whether the snapshot that Raft wanted to send to the member was delivered.
@@ -89,13 +88,13 @@ extension ReplicaThread.Input {
     case .read(let context): results.deliver(ready: [], lost: [context])
     case .promotion(_, let completion): completion(.serverStopped)
     case .whenUpToDate(let body), .whenLeaderIsConfirmed(let body): body(false)
-    case .transferLeadership(_, _, let body): body(.failed)
+    case .transferLeadership(_, _, let body): body(.refused)
     case .snapshot(_, _, let completion): completion(false)
     case .call(let call): call.refuse()
     case .flushAll(let completion), .finish(let completion): completion(.failure(.stopped))
     // No caller waits for the result of these.
     case .ownProposals, .agreedVersion, .log, .flusher, .peerMessages,
-      .unreachable, .connected, .offered, .priority, .down, .distant, .lagging, .snapshotSent,
+      .unreachable, .connected, .offered, .priority, .down, .leadership, .lagging, .snapshotSent,
       .resume, .stop:
       break
     }

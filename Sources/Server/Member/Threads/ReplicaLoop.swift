@@ -73,8 +73,7 @@ final class ReplicaLoop: @unchecked Sendable {
           // Time in which the thread did not run (in a paused process) counts as one tick, not as many: a
           // member that was away must hear from the others before it campaigns.
           noteLateness(now.nanoseconds(since: nextTick))
-          machine.tick()
-          transfers.followPreferred(machine)
+          transfers.follow(machine.tick())
           if driver.mustStop { effects.fatal.fail("\(StartError.removed)", isRemoval: true) }
           nextTick = now.advanced(byNanoseconds: tickNanoseconds)
         } else {
@@ -154,8 +153,10 @@ final class ReplicaLoop: @unchecked Sendable {
       if machine.isBroken { body(false) } else { driver.whenUpToDate(body) }
     case .whenLeaderIsConfirmed(let body):
       if machine.isBroken { body(false) } else { driver.whenLeaderIsConfirmed(body) }
-    case .transferLeadership(let target, let patience, let body):
-      transfers.begin(machine, to: target, patienceNanoseconds: patience, body)
+    case .leadership(let event):
+      transfers.follow(machine.reviewLeadership(event))
+    case .transferLeadership(let event, let patience, let body):
+      transfers.begin(machine, for: event, patienceNanoseconds: patience, body)
     case .log(let report):
       receive(report)
     case .flusher(let report):
@@ -173,8 +174,6 @@ final class ReplicaLoop: @unchecked Sendable {
       machine.peer(peer, hasPriority: priority)
     case .down(let peer):
       if machine.peerIsDown(peer) { noteFailover(from: peer) }
-    case .distant(let peer, let near):
-      if let target = machine.peerIsDistant(peer, near: near) { transfers.followNearer(target) }
     case .lagging(let isLagging):
       machine.isLagging = isLagging
     case .snapshotSent(let peer, let isDelivered):

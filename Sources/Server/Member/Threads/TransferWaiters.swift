@@ -6,7 +6,7 @@ import MartletReplica
 import MartletTelemetry
 import MartletThreads
 
-/// Callers that wait for a transfer of leadership. Used in the replica's turns only.
+/// Logs the transfers of leadership, and tells the callers that wait for one its outcome. Used in the replica's turns only.
 struct TransferWaiters {
   typealias Body = @Sendable (LeadershipTransfer.Outcome) -> Void
 
@@ -27,35 +27,33 @@ struct TransferWaiters {
 
   mutating func begin(
     _ machine: ReplicaMachine,
-    to target: MemberID?,
+    for event: LeadershipEvent,
     patienceNanoseconds: UInt64,
     _ body: @escaping Body
   ) {
     guard machine.status.role == .leader else { return body(.notLeader) }
-    guard let target = machine.transferLeadership(to: target) else { return body(.failed) }
+    guard let target = machine.reviewLeadership(event).transferee else { return body(.refused) }
     follow(target, patienceNanoseconds: patienceNanoseconds, body)
   }
 
-  /// Logs a transfer that the replica has begun because of priorities, and later its outcome.
-  mutating func followPreferred(_ machine: ReplicaMachine) {
-    guard let target = machine.takePreferredTransferee() else { return }
-    logger.info(
-      "a healthy member has a higher leader priority",
-      metadata: ["remote-peer-id": "\(target)"]
-    )
-    follow(target, patienceNanoseconds: Self.preferredPatienceNanoseconds) { _ in }
+  /// Logs a transfer for which no caller waits, and later its outcome.
+  mutating func follow(_ decision: LeadershipDecision) {
+    guard case .transfer(let target, let cause) = decision else { return }
+    let fields: Logger.Metadata = ["remote-peer-id": "\(target)"]
+    switch cause {
+    case .priority: logger.info("a healthy member has a higher leader priority", metadata: fields)
+    case .slowLinks:
+      logger.warning(
+        "this leader's links to the others are slow, and theirs are fast; transferring leadership",
+        metadata: fields
+      )
+    // The other causes are logged where they are detected.
+    default: break
+    }
+    follow(target, patienceNanoseconds: Self.loggingPatienceNanoseconds) { _ in }
   }
 
-  /// The same for a transfer because of this member's slow links.
-  mutating func followNearer(_ target: MemberID) {
-    logger.warning(
-      "this leader's links to the others are slow, and theirs are fast; transferring leadership",
-      metadata: ["remote-peer-id": "\(target)"]
-    )
-    follow(target, patienceNanoseconds: Self.preferredPatienceNanoseconds) { _ in }
-  }
-
-  private static let preferredPatienceNanoseconds: UInt64 = 5_000_000_000
+  private static let loggingPatienceNanoseconds: UInt64 = 5_000_000_000
 
   private mutating func follow(
     _ target: MemberID,

@@ -45,10 +45,10 @@ extension SimulatedMember {
       hasLogFailed: status.logState.hasFailed
     )
     progress.review(seen, isVoter: { machine.members[$0]?.isLearner == false }, now: machine.now)
-    if progress.isLagging != machine.isLagging {
+    machine.isLagging = progress.isLagging || simulation.settling?.has(.lag, node) == true
+    if progress.isLagging != (laggingSince != nil) {
       simulation.note(progress.isLagging ? "lags" : "keeps up", node, status.applied.rawValue)
       simulation.count(progress.isLagging ? .laggingMembers : .recoveredMembers)
-      machine.isLagging = progress.isLagging
       laggingSince = progress.isLagging ? simulation.now : nil
     }
     if !takesWatches { watches.endAll() }

@@ -22,13 +22,17 @@ extension SimulatedMember {
     simulation.note("stops gracefully", node, checkpoints.rawValue)
     wait(atMost: 2_000_000_000) {
       $0.role != .leader || $0.applied >= checkpoints
-    } then: { member in
-      let isTransferring = member.machine.transferLeadership() != nil
-      member.wait(atMost: Self.electionNanoseconds) {
-        $0.role != .leader || !isTransferring
-      } then: {
-        $0.drain(restartAfter: pause)
-      }
+    } then: {
+      $0.transferLeadership(restartAfter: pause)
+    }
+  }
+
+  private func transferLeadership(restartAfter pause: UInt64) {
+    guard review(.stopping(isDamaged: false)) != .stay else { return drain(restartAfter: pause) }
+    wait(atMost: Self.electionNanoseconds) {
+      $0.role != .leader
+    } then: {
+      $0.transferLeadership(restartAfter: pause)
     }
   }
 

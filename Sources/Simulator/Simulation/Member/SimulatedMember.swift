@@ -364,13 +364,8 @@ final class SimulatedMember {
 
   func tick() {
     later(node.trueSpan(Simulation.tickNanoseconds)) { member in
-      member.machine.tick()
+      member.simulation.note(member.machine.tick(), of: member)
       member.simulation.check(member.machine.leases.findFault(), at: member.node)
-      if member.machine.takePreferredTransferee() != nil {
-        member.simulation.note("hands over by priority", member.node)
-        member.simulation.count(.priorityTransfers)
-        member.simulation.lastPriorityTransfer = member.simulation.now
-      }
       member.tick()
       guard !member.node.isStandby else { return }
       try member.followProgress()

@@ -33,6 +33,8 @@ package enum Invariant: String, Sendable {
   case progress = "C4"
   /// While a quorum makes progress, each watch gets its events or an error.
   case silentWatch = "C8"
+  /// Whatever causes the voters have to leave, leadership settles at one that can serve.
+  case leadership = "C9"
   /// Members agree on the time and author of each revision, and times never decrease.
   case origin = "C6"
   /// The `findFault` of each state machine finds nothing.

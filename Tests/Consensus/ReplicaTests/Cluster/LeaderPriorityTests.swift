@@ -55,15 +55,16 @@ struct LeaderPriorityTests {
     cluster.put("key", call: 1, at: low)
     #expect(ticksUntilLeads(middle, limit: 70) != nil)
     #expect(ticksUntilLeads(high, limit: 200) == nil)
-    #expect(middle.machine.takePreferredTransferee() == nil)
+    #expect(middle.machine.transferee == .none && cluster.leader === middle)
   }
 
   @Test func failedTransfersBackOff() throws {
     cluster.connect(priorities: [0, 0, 10])
     cluster.isLost = { $0.kind == .timeoutNow }
     let attempts = (1...900).filter { _ in
+      let wasIdle: Bool = low.machine.transferee == .none
       cluster.pass(ticks: 1)
-      return low.machine.takePreferredTransferee() != nil
+      return wasIdle && low.machine.transferee != .none
     }
     // Each attempt takes 10 ticks, and checks are 5 ticks apart.
     let waits = zip(attempts.dropFirst(), attempts).map { ($0 - $1) / 50 * 50 }
@@ -108,10 +109,14 @@ struct LeaderPriorityTests {
     ticksBetween: Int = 1
   ) -> MemberID? {
     let peers = cluster.ids.filter { $0 != leader.machine.status.leader }
-    #expect(leader.machine.peerIsDistant(peers[0], near: areNearEachOther ? [peers[1]] : []) == nil)
+    func report(_ peer: MemberID, near other: MemberID) -> MemberID? {
+      leader.machine.reviewLeadership(.peerDistant(peer, near: areNearEachOther ? [other] : []))
+        .transferee
+    }
+    #expect(report(peers[0], near: peers[1]) == nil)
     cluster.pass(ticks: ticksBetween)
     defer { cluster.settle() }
-    return leader.machine.peerIsDistant(peers[1], near: areNearEachOther ? [peers[0]] : [])
+    return report(peers[1], near: peers[0])
   }
 
   @Test func aLeaderWithSlowLinksHandsOverToAVoterWithFastOnes() throws {

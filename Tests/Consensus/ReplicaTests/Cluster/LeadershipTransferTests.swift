@@ -3,6 +3,13 @@ import MartletRaft
 import MartletReplica
 import Testing
 
+extension ReplicaMachine {
+  /// Begins a transfer as for an operator, or without a target as for a stop. Returns the target if one has begun.
+  func transferLeadership(to target: MemberID? = nil) -> MemberID? {
+    reviewLeadership(target.map { .requested($0) } ?? .stopping(isDamaged: false)).transferee
+  }
+}
+
 /// How the end of a leadership transfer is reported to whoever waits for it.
 struct LeadershipTransferTests {
   private static let patienceTicks = 10

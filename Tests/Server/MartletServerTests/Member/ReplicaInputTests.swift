@@ -41,8 +41,10 @@ struct ReplicaInputTests {
       ),
       (.whenUpToDate { said.note("current \($0)") }, "current false"),
       (
-        .transferLeadership(nil, patienceNanoseconds: 1) { said.note("transfer \($0)") },
-        "transfer failed"
+        .transferLeadership(.portUnreachable, patienceNanoseconds: 1) {
+          said.note("transfer \($0)")
+        },
+        "transfer refused"
       ),
       (.flushAll { said.note("flush \((try? $0.get()) != nil)") }, "flush false"),
       (.finish { said.note("finish \((try? $0.get()) != nil)") }, "finish false"),
