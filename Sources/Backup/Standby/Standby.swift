@@ -22,7 +22,7 @@ package final class Standby: Sendable {
     case promoted
   }
 
-  private let member: RunningMember
+  private let member: LocalMember
   private let source: StandbySource
   private let history: HistoryID
   private let status = FollowerStatus()
@@ -46,19 +46,19 @@ package final class Standby: Sendable {
   private static let silenceCheckInterval = Duration.milliseconds(250)
   private static let silenceLogInterval = Duration.seconds(60)
 
-  package init(_ plan: StandbyPlan, _ member: RunningMember, _ opened: OpenedMember) {
+  package init(_ plan: StandbyPlan, _ member: LocalMember, _ files: MemberFiles) {
     guard let saved = plan.record else { preconditionFailure("a standby without a record") }
-    let record = StoredRecord(saved, dataDirectory: opened.directory.path)
+    let record = StoredRecord(saved, dataDirectory: files.directory.path)
     self.member = member
     self.record = record
     source = plan.source
     history = saved.history
-    feed = ReplicaFeed(member: StandbyMember(member.local, opened, record), status: status)
+    feed = ReplicaFeed(member: StandbyMember(member, files, record), status: status)
   }
 
   /// The background job.
   package func run() async {
-    member.local.logger.notice(
+    member.logger.notice(
       "following a backup as a standby",
       metadata: ["url": "\(source.url(of: history))"]
     )
@@ -75,7 +75,7 @@ package final class Standby: Sendable {
 
   /// The follower logs its failures itself, but cannot while its request hangs.
   private func logSilences() async {
-    let logger = member.local.logger
+    let logger = member.logger
     var lastWarning: MonotonicTime?
     while await Task.pause(for: Self.silenceCheckInterval) {
       let state = status.current
@@ -131,7 +131,7 @@ package final class Standby: Sendable {
     if let failure = state.failure { return failure }
     if lastActivity.age > Self.stalenessMax {
       // The follower also waits for this member's own disk.
-      return member.local.status.current.logState.failure
+      return member.status.current.logState.failure
         ?? StandbyError.unresponsive(url: source.store.url).description
     }
     return state.available == nil ? StandbyError.notListed(url: source.store.url).description : nil
@@ -195,12 +195,12 @@ package final class Standby: Sendable {
     }
     let (promotion, position) = try await commit(keepsRevision: request.keepRevision, isAwaited)
     phase.withLock { $0 = .promoted }
-    member.local.logger.notice(
+    member.logger.notice(
       "promoting the standby",
       metadata: ["applied": "\(RestorePoint(position))", "unread": "\(failure ?? "nothing")"]
     )
     var response = Martletpb.PromoteResponse()
-    response.header = member.local.responseHeader(revision: position.revision)
+    response.header = member.responseHeader(revision: position.revision)
     response.report = report
     response.report?.failure = failure ?? ""
     response.revision = position.revision.rawValue &+ Int64(promotion.revisionIncrease)
@@ -216,9 +216,9 @@ package final class Standby: Sendable {
   ) async throws(RPCStatus) {
     let end: RestorePoint? = status.current.available
     let begin: MonotonicTime = .now
-    let own: MemberID = member.local.memberID
-    let primary: MemberTable = member.local.status.replicatedMembers
-    let ownURLs: [String] = member.local.status.memberList[own]?.peerURLs ?? []
+    let own: MemberID = member.memberID
+    let primary: MemberTable = member.status.replicatedMembers
+    let ownURLs: [String] = member.status.memberList[own]?.peerURLs ?? []
     let search = await MemberSearch(for: primary.voters, except: ownURLs)
     let succession = Succession(of: own, replacing: primary, removesOthers: false)
     let reports: [Succession.Report] = search.states.map { Succession.Report($0) }
@@ -234,7 +234,7 @@ package final class Standby: Sendable {
 
   private func checkAwaited(_ isAwaited: () -> Bool) throws(RPCStatus) {
     guard !isAwaited() else { return }
-    member.local.logger.notice("cancelled the promotion, because its caller no longer waits")
+    member.logger.notice("cancelled the promotion, because its caller no longer waits")
     throw RPCStatus(.deadlineExceeded, "etcdserver: the promotion was cancelled")
   }
 
@@ -258,7 +258,7 @@ package final class Standby: Sendable {
       if limit < .now {
         return state.failure ?? StandbyError.unresponsive(url: source.store.url).description
       }
-      guard !member.local.isStopping, await Task.pause(for: Self.pollInterval) else {
+      guard !member.isStopping, await Task.pause(for: Self.pollInterval) else {
         throw RPCStatus(.serverStopped)
       }
     }

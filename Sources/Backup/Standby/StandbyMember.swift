@@ -12,17 +12,15 @@ import MartletStorage
 struct StandbyMember: FollowerHost {
   private let member: LocalMember
   private let storage: LMDBStorage
-  private let memory: MemoryGauge
   /// The directory of the store's file.
   private let directory: String
   private let record: StoredRecord
 
-  init(_ member: LocalMember, _ opened: OpenedMember, _ record: StoredRecord) {
+  init(_ member: LocalMember, _ files: MemberFiles, _ record: StoredRecord) {
     self.member = member
     self.record = record
-    storage = opened.base
-    memory = opened.memory
-    directory = opened.directory.databasePath
+    storage = files.base
+    directory = files.directory.databasePath
   }
 
   var logger: Logger { member.logger }
@@ -76,7 +74,7 @@ struct StandbyMember: FollowerHost {
     return loaded
   }
 
-  var allowsSecondIndex: Bool { memory.allowsSecondIndex }
+  var allowsSecondIndex: Bool { member.memory.allowsSecondIndex }
 
   var requiresEncryption: Bool { record.current.requiresEncryption }
 

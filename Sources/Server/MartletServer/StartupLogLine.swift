@@ -2,14 +2,24 @@ import Logging
 import MartletConfiguration
 import MartletMember
 import MartletMembership
+import MartletReplica
 
-/// The fields of the log line that a member writes once it serves: its identity, its addresses and its
-/// storage.
+/// The fields of the log lines that end a start.
 enum StartupLogLine {
+  /// The member's name and client URLs, as the cluster lists them.
+  static func publishedFields(_ member: LocalMember) -> Logger.Metadata {
+    let own = member.status.memberList[member.memberID]
+    let urls: String = own?.clientURLs.joined(separator: " ") ?? ""
+    return [
+      "local-member-id": "\(member.memberID)", "cluster-id": "\(member.clusterID)",
+      "local-member-attributes": "{Name:\(own?.name ?? "") ClientURLs:[\(urls)]}",
+    ]
+  }
+
+  /// The identity, the addresses and the storage of a member that serves.
   static func fields(
     _ configuration: ResolvedConfiguration,
-    _ context: LocalMember,
-    quotaBytes: Int?,
+    _ member: LocalMember,
     bound: ClientListeners.Bound
   ) -> Logger.Metadata {
     let listeners = configuration.clientListeners
@@ -18,8 +28,8 @@ enum StartupLogLine {
       "martlet": .string(Version.martlet),
       "etcd": .string(Version.etcdCompatible),
       "name": .string(configuration.source.name),
-      "member": .string("\(context.memberID)"),
-      "cluster": .string("\(context.clusterID)"),
+      "member": .string("\(member.memberID)"),
+      "cluster": .string("\(member.clusterID)"),
       "peers": .string(bound.peers.joined(separator: ",")),
       "clients": .string(bound.client.joined(separator: ",")),
       "advertised": .string(
@@ -27,7 +37,7 @@ enum StartupLogLine {
       ),
       "data": .string(configuration.dataDirectoryPath),
       "tls": .string(secure == 0 ? "off" : secure == listeners.count ? "on" : "on some"),
-      "quota": .string(quotaBytes.map(bytes) ?? "none"),
+      "quota": .string(member.quota.bytesMax.map(bytes) ?? "none"),
     ]
     if !bound.http.isEmpty { fields["http"] = .string(bound.http.joined(separator: ",")) }
     if !bound.metrics.isEmpty { fields["metrics"] = .string(bound.metrics.joined(separator: ",")) }

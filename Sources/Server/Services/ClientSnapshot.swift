@@ -47,9 +47,9 @@ final class ClientSnapshot: ResponseSource, @unchecked Sendable {
   /// Measures what the store has committed, which takes about as long as reading all of it. Gives up soon after
   /// `isCancelled` returns true.
   init(of shared: MemberContext, isCancelled: () -> Bool) throws {
-    guard shared.base.exportCount < Self.countMax else { throw Failure.tooMany }
+    guard shared.files.base.exportCount < Self.countMax else { throw Failure.tooMany }
     self.shared = shared
-    database = try EtcdDatabase(of: shared.base, path: shared.base.path) { _ in
+    database = try EtcdDatabase(of: shared.files.base, path: shared.files.base.path) { _ in
       if isCancelled() { throw Failure.cancelled }
     }
     shared.logger.log(.sendsBackup, ["total-bytes": .number(database.sizeBytes)])
@@ -71,7 +71,7 @@ final class ClientSnapshot: ResponseSource, @unchecked Sendable {
 
   private var hasSpareMemory: Bool {
     !shared.settings.memory.isReduced && shared.responses.isOpen
-      && shared.base.exportCount <= Self.fastCountMax
+      && shared.files.base.exportCount <= Self.fastCountMax
   }
 
   /// Writes the next `SnapshotResponse`.

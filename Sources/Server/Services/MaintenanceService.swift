@@ -38,8 +38,8 @@ final class StoreMaintenanceService: MaintenanceService {
     response.version = Version.etcdCompatible
     response.storageVersion = Version.storage
     // The content of the memtables is not in the file yet, but will need space there.
-    let bytesInUse = shared.storage.bytesInUse
-    response.dbSize = Int64(max(shared.storage.base.bytesAllocated, bytesInUse))
+    let bytesInUse = shared.files.storage.bytesInUse
+    response.dbSize = Int64(max(shared.files.base.bytesAllocated, bytesInUse))
     response.dbSizeInUse = Int64(bytesInUse)
     response.dbSizeQuota = Int64(shared.quota.bytesMax ?? 0)
     response.dbSizeLive = Int64(shared.store.statistics.liveSpace)
@@ -169,7 +169,7 @@ final class StoreMaintenanceService: MaintenanceService {
         try result.get()
         try Self.awaitCompactions(shared, cancellation)
         try Defragmenter(
-          storage: shared.storage,
+          storage: shared.files.storage,
           directory: shared.settings.databaseDirectory,
           metrics: shared.metrics,
           logger: shared.logger

@@ -15,35 +15,35 @@ package import MartletTelemetry
 import NIOCore
 import Synchronization
 
-/// The parts of a member that the services of all event loops share. Thread-safe.
+/// The state that the services of all event loops share, with their access to the member and its files. Thread-safe.
 ///
 /// Code that serves no client request takes `LocalMember`, or the single parts that it needs.
 package final class MemberContext: Sendable {
   package let local: LocalMember
-  /// A direct reference to `local.status`, which every request reads.
+  package let files: MemberFiles
+
+  // The parts of these two that every request uses, without the cost of a second reference.
+
   package let status: PublishedStatus
   package let store: Store
-  /// The files below `store`, for their sizes and maintenance.
-  package let storage: TieredStorage
-  /// The database below `storage`, for snapshots.
-  package let base: LMDBStorage
   package let leases: LeaseRegistry
+  let proposalLimiter: ProposalLimiter
+  package let quota: StoreQuota
+  package let memory: MemoryGauge
+  package let metrics: MemberMetrics
+
+  // The services' own state.
+
+  package let settings: ServiceSettings
   package let leaderLeases: LeaderLeases
   let tokens: TokenProvider
   package let passwords: PasswordHasher
-  let proposalLimiter: ProposalLimiter
-  package let quota: StoreQuota
   package let space: SpaceMonitor
-  package let memory: MemoryGauge
   package let memoryMonitor: MemoryMonitor
   let responses: ResponseBudget
   package let readers: ReaderPool
   package let hasher: StoreHasher
-  package let settings: ServiceSettings
-  package let metrics: MemberMetrics
   package let scrubber: Scrubber
-  let presence: FilePresence
-  package let bookkeeper: RepairBookkeeper
   /// Nil unless the member is managed.
   package let registrar: Registrar?
   /// Nil unless the member follows a backup.
@@ -61,26 +61,25 @@ package final class MemberContext: Sendable {
 
   /// Starts the threads of the reader pool and of password hashing.
   package init(
-    _ member: RunningMember,
-    _ opened: OpenedMember,
+    _ local: LocalMember,
+    _ files: MemberFiles,
     _ configuration: ResolvedConfiguration,
     tokens: TokenProvider,
-    renewer: CertificateRenewer? = nil,
-    standby: Standby? = nil,
-    audit: AuditLog? = nil
+    renewer: CertificateRenewer?,
+    standby: Standby?,
+    audit: AuditLog?
   ) throws {
     auditLog = Mutex(audit)
     self.standby = standby
-    promotionTime = Standby.promotionTime(in: opened.directory.path)
-    local = member.local
+    promotionTime = Standby.promotionTime(in: files.directory.path)
+    self.local = local
+    self.files = files
     status = local.status
-    store = opened.store
-    storage = opened.storage
-    base = opened.base
-    memory = opened.memory
-    leases = opened.machine.leases
+    store = files.store
+    memory = local.memory
+    leases = files.leases
     leaderLeases = LeaderLeases(local, leases)
-    settings = ServiceSettings(configuration, databaseDirectory: opened.directory.databasePath)
+    settings = ServiceSettings(configuration, databaseDirectory: files.directory.databasePath)
     self.tokens = tokens
     let passwords = try PasswordHasher(
       cost: configuration.source.bcryptCost,
@@ -88,8 +87,8 @@ package final class MemberContext: Sendable {
       processorCount: settings.memory.processorCount
     )
     self.passwords = passwords
-    proposalLimiter = member.proposalLimiter
-    quota = member.quota
+    proposalLimiter = local.proposalLimiter
+    quota = local.quota
     memoryMonitor = MemoryMonitor(local, quota: quota, gauge: memory)
     space = SpaceMonitor(
       local,
@@ -109,12 +108,10 @@ package final class MemberContext: Sendable {
       passwords.stop()
       throw error
     }
-    hasher = StoreHasher(store: opened.store, readers: readers, metrics: member.metrics)
-    metrics = member.metrics
-    scrubber = member.scrubber
-    presence = member.presence
-    bookkeeper = member.bookkeeper
-    registrar = renewer.map { Registrar(member.local, $0) }
+    hasher = StoreHasher(store: files.store, readers: readers, metrics: local.metrics)
+    metrics = local.metrics
+    scrubber = Scrubber(local, files)
+    registrar = renewer.map { Registrar(local, $0) }
   }
 
   /// Nil while the member has no audit log.

@@ -37,9 +37,9 @@ package enum StartStep {
 }
 
 /// How a member opens its store and its log.
-package struct StartPlan {
+package struct StartPlan: Sendable {
   /// The effect of `--force-new-cluster`.
-  package enum Force { case none, applies, needless, spent }
+  package enum Force: Sendable { case none, applies, needless, spent }
 
   package var owner: LogMetadata
   /// For a store that has no metadata yet.

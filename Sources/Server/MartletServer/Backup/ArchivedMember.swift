@@ -32,18 +32,18 @@ struct ArchivedMember: ArchiveHost {
   private let usesInstanceRole: Bool
   let place: Martletpb.BackupWriter
 
-  init(_ running: RunningMember, _ context: MemberContext, _ own: ResolvedConfiguration) {
+  init(_ context: MemberContext, _ own: ResolvedConfiguration) {
     usesInstanceRole = own.source.backupUsesInstanceRole
-    place = Self.place(of: running, own)
-    member = running.local
-    directory = running.directory
-    storage = context.base
+    place = Self.place(of: context.local, in: context.files.directory, own)
+    member = context.local
+    directory = context.files.directory
+    storage = context.files.base
     rebuilder = StoreRebuilder(
       store: context.store,
       readers: context.readers,
-      activities: context.base.activities,
+      activities: context.files.base.activities,
       memory: context.memory,
-      parent: Files.parent(of: running.directory.databasePath)
+      parent: Files.parent(of: context.files.directory.databasePath)
     )
   }
 
@@ -54,17 +54,18 @@ struct ArchivedMember: ArchiveHost {
   }
 
   private static func place(
-    of member: RunningMember,
+    of member: LocalMember,
+    in directory: DataDirectory,
     _ own: ResolvedConfiguration
   ) -> Martletpb.BackupWriter {
-    let resolved: UnsafeMutablePointer<CChar>? = realpath(member.directory.path, nil)
+    let resolved: UnsafeMutablePointer<CChar>? = realpath(directory.path, nil)
     defer { free(resolved) }
-    let path: String = resolved.map { String(cString: $0) } ?? member.directory.path
+    let path: String = resolved.map { String(cString: $0) } ?? directory.path
     // Unlike the flag, this is also known after a restart without `--initial-advertise-peer-urls`.
-    let urls: [ServerURL] = member.local.peers.configuration.incarnations.table.own?.urls ?? []
+    let urls: [ServerURL] = member.peers.configuration.incarnations.table.own?.urls ?? []
     let hosts: [String] = Set((urls.isEmpty ? own.advertisePeerURLs : urls).map(\.host)).sorted()
     return Martletpb.BackupWriter(
-      memberID: member.local.memberID.rawValue,
+      memberID: member.memberID.rawValue,
       site: ([LocalMachine.name] + hosts + [path]).joined(separator: " "),
       inode: inode(of: path)
     )

@@ -33,19 +33,12 @@ final class BackupSwitch: Sendable {
   }
 
   private let own: ResolvedConfiguration
-  private let member: RunningMember
   private let context: MemberContext
   private let state = Mutex(State())
 
   /// `target` is that of the member's own flags.
-  init(
-    _ target: BackupTarget?,
-    _ own: ResolvedConfiguration,
-    _ member: RunningMember,
-    _ context: MemberContext
-  ) {
+  init(_ target: BackupTarget?, _ own: ResolvedConfiguration, _ context: MemberContext) {
     self.own = own
-    self.member = member
     self.context = context
     let archiver: Archiver? = target.map { makeArchiver($0, after: .zero) }
     state.withLock {
@@ -55,10 +48,11 @@ final class BackupSwitch: Sendable {
   }
 
   /// Makes the replica keep the entries that may not be uploaded yet. Call it before the replica's first turn.
-  static func holdLog(of opened: OpenedMember, _ own: ServerConfiguration) {
-    let source = EffectiveSettings(own, opened.machine.tables.settings).configuration
-    guard !source.backupURL.isEmpty || opened.replaysSettings else { return }
-    opened.machine.holdLogForBackup(bytesMax: source.effectiveBackupBufferBytes)
+  static func holdLog(of machine: ReplicaMachine, _ files: MemberFiles, _ own: ServerConfiguration)
+  {
+    let source = EffectiveSettings(own, machine.tables.settings).configuration
+    guard !source.backupURL.isEmpty || files.replaysSettings else { return }
+    machine.holdLogForBackup(bytesMax: source.effectiveBackupBufferBytes)
   }
 
   /// Nil while the member has no backup target.
@@ -113,7 +107,7 @@ final class BackupSwitch: Sendable {
 
   private func close(version: UInt64) {
     guard context.status.backupRecord != nil, context.status.role.mayPropose else { return }
-    let closer = HistoryCloser(ArchivedMember(member, context, own))
+    let closer = HistoryCloser(ArchivedMember(context, own))
     let wakeups = Mailbox<Void>()
     let job = Task {
       await BlockingWork.runJob(name: "martlet-close", closing: wakeups) {
@@ -137,10 +131,10 @@ final class BackupSwitch: Sendable {
   private func holdLog(bytesMax: Int?, keepsLog: Bool) async -> LogIndex {
     var call = keepsLog ? ReplicaCall.position() : .endBackupHold()
     if let bytesMax { call = .holdLogForBackup(bytesMax: bytesMax) }
-    return await member.local.replica.call(call)?.index ?? .zero
+    return await context.local.replica.call(call)?.index ?? .zero
   }
 
   private func makeArchiver(_ target: BackupTarget, after index: LogIndex) -> Archiver {
-    Archiver(target, member: ArchivedMember(member, context, own), after: index)
+    Archiver(target, member: ArchivedMember(context, own), after: index)
   }
 }

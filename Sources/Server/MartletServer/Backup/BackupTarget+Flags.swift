@@ -42,3 +42,8 @@ extension BackupTarget {
     )
   }
 }
+
+extension ResolvedConfiguration {
+  /// Throws if a start would fail at the files that the backup's flags name.
+  func checkBackupFiles() throws { _ = try BackupTarget(self, using: source) }
+}

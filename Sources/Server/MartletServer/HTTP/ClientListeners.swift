@@ -22,9 +22,7 @@ struct ClientListeners {
 
   let server: RPCServer
   let configuration: ResolvedConfiguration
-  let tls: ServerTLS?
-  /// For the listeners of `ResolvedConfiguration.oldAccess`.
-  let formerTLS: ServerTLS?
+  let tls: MemberTLS
   /// The handler for the addresses of --listen-metrics-urls.
   let metricsHandler: any HTTPHandler
   let logger: Logger
@@ -77,7 +75,7 @@ struct ClientListeners {
       let isPlain = !url.isSecure || sharing.contains { !urls[$0].isSecure }
       let isOld =
         configuration.oldAccess?.managedListeners.contains(where: url.sharesAddress) == false
-      let tls: ServerTLS? = isOld ? formerTLS : tls
+      let tls: ServerTLS? = isOld ? tls.formerClient : tls.client
       var options = options
       options.isSecure = isSecure && !isPlain
       options.leavesIPv6 = url.sharesPort(withIPv6In: urls)
@@ -127,21 +125,5 @@ struct ClientListeners {
         PeerIdentity(commonName: $0, serial: $1)
       }
     }
-  }
-}
-
-extension ResolvedConfiguration {
-  /// The TLS for client addresses, with its certificate read or made; nil when there is none.
-  /// Throws `TLSError`.
-  func makeTLS(logger: Logger) throws -> ServerTLS? {
-    try security?.makeTLS(directory: "\(dataDirectoryPath)/fixtures/client", logger: logger)
-  }
-
-  /// The TLS for clients of `oldAccess`; nil when there is none. Throws `TLSError`.
-  func makeFormerTLS(logger: Logger) throws -> ServerTLS? {
-    try oldAccess?.security?.makeTLS(
-      directory: "\(dataDirectoryPath)/fixtures/client",
-      logger: logger
-    )
   }
 }

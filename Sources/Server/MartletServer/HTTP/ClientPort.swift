@@ -10,17 +10,23 @@ import MartletV2Keys
 import Synchronization
 
 /// Answers plain HTTP requests on the client addresses: the JSON gateway below `/v3/` and the v2
-/// API below `/v2/`, once `serve` has installed them, and the endpoints for operators. Thread-safe.
+/// API below `/v2/`, and the endpoints for operators, once `serve` has installed them. Thread-safe.
 ///
 /// Requests are routed by their percent-decoded paths. As in Go's router, a path with empty, `.` or
 /// `..` parts is redirected to the path without them.
 final class ClientPort: HTTPHandler {
-  private let endpoints: OperatorEndpoints
+  private let member: LocalMember
+  private let endpoints = Mutex<OperatorEndpoints?>(nil)
   private let gateway = Mutex<JSONGatewayHandler?>(nil)
   private let v2 = Mutex<V2API?>(nil)
 
-  init(_ endpoints: OperatorEndpoints) {
-    self.endpoints = endpoints
+  init(_ member: LocalMember) {
+    self.member = member
+  }
+
+  /// Starts serving the endpoints for operators.
+  func serve(_ endpoints: OperatorEndpoints) {
+    self.endpoints.withLock { $0 = endpoints }
   }
 
   /// Starts serving the JSON gateway.
@@ -33,8 +39,9 @@ final class ClientPort: HTTPHandler {
     self.v2.withLock { $0 = v2 }
   }
 
-  /// Releases the gateway and the v2 API, which refer to this object through the server.
+  /// Releases the handlers, which refer to this object through the server.
   func stopServing() {
+    endpoints.withLock { $0 = nil }
     gateway.withLock { $0 = nil }
     v2.withLock { $0 = nil }
   }
@@ -68,8 +75,8 @@ final class ClientPort: HTTPHandler {
   }
 
   func respondAtOnce(to request: HTTPRequest, _ send: @escaping (HTTPResponse?) -> Void) {
-    guard let v2 = v2.withLock({ $0 }), !endpoints.member.servesReportsOnly,
-      !endpoints.member.status.progress.isLagging, standbyRefusal(ofV2: request) == nil
+    guard let v2 = v2.withLock({ $0 }), !member.servesReportsOnly,
+      !member.status.progress.isLagging, standbyRefusal(ofV2: request) == nil
     else {
       return send(nil)
     }
@@ -78,7 +85,7 @@ final class ClientPort: HTTPHandler {
 
   /// A standby rejects every request of the v2 API that could write, in the form of that API's errors.
   private func standbyRefusal(ofV2 request: HTTPRequest) -> HTTPResponse? {
-    guard !endpoints.member.status.role.mayPropose, !["GET", "HEAD"].contains(request.method) else {
+    guard !member.status.role.mayPropose, !["GET", "HEAD"].contains(request.method) else {
       return nil
     }
     let message = StandbyRules.refusal(of: "writes").message
@@ -92,7 +99,7 @@ final class ClientPort: HTTPHandler {
   func respond(to request: HTTPRequest) async -> HTTPResponse {
     var response: HTTPResponse = await route(request)
     // Behind a gateway or a load balancer, the client's next connection may lead to another member.
-    if response.status >= 500, endpoints.member.readiness == .lagging {
+    if response.status >= 500, member.readiness == .lagging {
       response.headers.append(HTTPResponse.closing)
     }
     return response
@@ -101,10 +108,10 @@ final class ClientPort: HTTPHandler {
   private func route(_ request: HTTPRequest) async -> HTTPResponse {
     let path = Self.present(request.decodedPath)
     if path.hasPrefix(V2API.pathPrefix), let v2 = v2.withLock({ $0 }) {
-      guard !endpoints.member.servesReportsOnly else {
+      guard !member.servesReportsOnly else {
         return HTTPResponse(status: 503, text: "the member is not ready\n")
       }
-      if endpoints.member.status.progress.isLagging, V2API.isWatch(request) {
+      if member.status.progress.isLagging, V2API.isWatch(request) {
         return HTTPResponse(status: 503, text: "the member does not keep up with its cluster\n")
       }
       if let refusal = standbyRefusal(ofV2: request) { return refusal }
@@ -114,12 +121,14 @@ final class ClientPort: HTTPHandler {
     if let clean = HTTPPath.cleaned(path) { return HTTPPath.redirect(request, to: clean) }
     var request = request
     request.path = path
-    guard let gateway = gateway.withLock({ $0 }) else {
-      return await endpoints.respond(to: request)
+    if let gateway = gateway.withLock({ $0 }) {
+      if path.hasPrefix(JSONGatewayHandler.pathPrefix) { return await gateway.respond(to: request) }
+      if path + "/" == JSONGatewayHandler.pathPrefix {
+        return HTTPPath.redirect(request, to: JSONGatewayHandler.pathPrefix)
+      }
     }
-    if path.hasPrefix(JSONGatewayHandler.pathPrefix) { return await gateway.respond(to: request) }
-    if path + "/" == JSONGatewayHandler.pathPrefix {
-      return HTTPPath.redirect(request, to: JSONGatewayHandler.pathPrefix)
+    guard let endpoints = endpoints.withLock({ $0 }) else {
+      return HTTPResponse(status: 503, text: "the member is not ready\n")
     }
     return await endpoints.respond(to: request)
   }

@@ -9,7 +9,6 @@ import MartletRPC
 import MartletRPCServer
 import MartletReplica
 import MartletServices
-import MartletTelemetry
 import Synchronization
 
 /// Passes requests on the peer port to the member, from the time it can answer until it stops.
@@ -20,17 +19,12 @@ import Synchronization
 final class PeerRequestHandler: HTTPHandler, Sendable {
   /// The parts of the member that handle requests.
   struct Parts: Sendable {
+    let member: MemberContext
     let port: PeerPort
-    let place: PlaceKeeper
-    let leases: LeaderLeases
-    let hasher: StoreHasher
     let v2TakeOver: V2TakeOver
-    let metrics: MemberMetrics
     let reporter: MemberReporter
-    let registrar: Registrar?
-    let load: LoadReporter
+    let loops: LoopTable
     let settings: any MemberSettingSource
-    let limits: @Sendable () -> Martletpb.ListLimitsResponse
   }
 
   private let installed = Mutex<Parts?>(nil)
@@ -60,7 +54,7 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
   private func hashKV(
     _ request: Etcdserverpb.HashKVRequest
   ) async throws(PeerRefusal) -> Etcdserverpb.HashKVResponse {
-    let hasher = try parts().hasher
+    let hasher = try parts().member.hasher
     do throws(RequestError) {
       let hash = try await hasher.hash(at: Revision(request.revision))
       var response = Etcdserverpb.HashKVResponse()
@@ -78,20 +72,20 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
     var requests = PeerRequests()
     requests.clusterState = { [self] (request, _) async throws(PeerRefusal) in
       let parts = try parts()
-      var state = parts.port.member.clusterState
+      let member: LocalMember = parts.member.local
+      var state = member.clusterState
       state.v2Offer = parts.v2TakeOver.offer
-      state.incarnationReport = try await parts.place.respond(to: request, parts.port.member)
+      state.incarnationReport = try await member.place.respond(to: request, member)
       return state
     }
     requests.memberPromote = { [self] (request, _) async throws(PeerRefusal) in
-      let parts = try parts()
-      return try await parts.port.member.promote(request, parts.metrics)
+      try await parts().member.local.promote(request)
     }
     requests.leaseRenew = { [self] (request, _) async throws(PeerRefusal) in
-      try Self.fromLeader(await parts().leases.answer(request))
+      try Self.fromLeader(await parts().member.leaderLeases.answer(request))
     }
     requests.leaseTimeToLive = { [self] (request, _) async throws(PeerRefusal) in
-      try Self.fromLeader(await parts().leases.answer(request))
+      try Self.fromLeader(await parts().member.leaderLeases.answer(request))
     }
     requests.hashKV = { [self] (request, _) async throws(PeerRefusal) in
       try await hashKV(request)
@@ -100,12 +94,15 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
       try await parts().reporter.report()
     }
     requests.top = { [self] (request, _) async throws(PeerRefusal) in
-      try await parts().load.memberTop(request)
+      try await parts().loops.load.memberTop(request)
     }
     requests.slow = { [self] (request, _) async throws(PeerRefusal) in
-      try await parts().load.memberSlow(request)
+      try await parts().loops.load.memberSlow(request)
     }
-    requests.limits = { [self] (_, _) async throws(PeerRefusal) in try parts().limits() }
+    requests.limits = { [self] (_, _) async throws(PeerRefusal) in
+      let parts = try parts()
+      return parts.loops.limiter.list(at: parts.member)
+    }
     requests.settings = { [self] (request, _) async throws(PeerRefusal) in
       try await parts().settings.report(after: request.version)
     }
@@ -115,11 +112,11 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
       return Martletpb.CheckSettingResponse(refusal: refusal ?? "")
     }
     requests.issue = { [self] (request, from) async throws(PeerRefusal) in
-      guard let registrar = try parts().registrar else { throw Registrar.unmanaged }
+      guard let registrar = try parts().member.registrar else { throw Registrar.unmanaged }
       return try await registrar.respond(to: request.0, from: from, commonName: request.1)
     }
     requests.credentials = { [self] (request, from) async throws(PeerRefusal) in
-      guard let registrar = try parts().registrar else { throw Registrar.unmanaged }
+      guard let registrar = try parts().member.registrar else { throw Registrar.unmanaged }
       return try registrar.respond(to: request.0, from: from, commonName: request.1)
     }
     return requests

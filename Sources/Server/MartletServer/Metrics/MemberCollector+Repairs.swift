@@ -7,7 +7,7 @@ extension MemberCollector {
   /// The counters are stored in the data directory, so they survive restarts.
   var repairFamilies: [MetricFamily] {
     let repairs = Damage.Cause.allCases.flatMap { cause in
-      member.bookkeeper.history.counts[cause, default: 0].labeled(["cause": cause.rawValue])
+      member.local.bookkeeper.history.counts[cause, default: 0].labeled(["cause": cause.rawValue])
     }
     let scrubs = member.scrubber.schedule
     return [

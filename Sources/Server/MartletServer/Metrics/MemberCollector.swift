@@ -125,8 +125,8 @@ struct MemberCollector: Sendable {
     let store = member.store
     let statistics = store.statistics
     // As in `Status`, the memtables count: their content is going to need space in the file.
-    let bytesInUse = member.storage.bytesInUse
-    let fileBytes = max(member.base.bytesAllocated, bytesInUse)
+    let bytesInUse = member.files.storage.bytesInUse
+    let fileBytes = max(member.files.base.bytesAllocated, bytesInUse)
     return [
       .gauge("etcd_debugging_mvcc_current_revision", store.currentRevision.rawValue)
         .help("Current revision of the store."),
@@ -162,15 +162,15 @@ struct MemberCollector: Sendable {
         .help("Memory of keys and leases, in bytes; without history in the mode space."),
       .gauge("martlet_store_memory_max_bytes", member.quota.memory.bytesMax)
         .help("Memory of keys and leases at which writes are rejected, in bytes; 0 if unlimited."),
-      .gauge("martlet_store_hidden_revisions", member.base.hiddenCount)
+      .gauge("martlet_store_hidden_revisions", member.files.base.hiddenCount)
         .help("Number of compacted revisions that wait to be erased from the store's file."),
       .gauge("martlet_store_format", LMDBStorage.formatVersion)
         .help("Format of the store's file, which is always 4."),
-      .gauge("martlet_store_encrypted", member.base.isEncrypted ? 1 : 0)
+      .gauge("martlet_store_encrypted", member.files.base.isEncrypted ? 1 : 0)
         .help("Whether the store's file is encrypted."),
-      .gauge("martlet_store_compression_ratio", member.base.compressionRatio)
+      .gauge("martlet_store_compression_ratio", member.files.base.compressionRatio)
         .help("Space used by keys and values, divided by what they would use without compression."),
-      .gauge("etcd_mvcc_db_open_read_transactions", member.base.openReads)
+      .gauge("etcd_mvcc_db_open_read_transactions", member.files.base.openReads)
         .help("Number of open read transactions on the store's file."),
       .histogram("etcd_snap_fsync_duration_seconds", member.metrics.commitDurations.current)
         .help("Same as etcd_disk_backend_commit_duration_seconds."),

@@ -39,8 +39,6 @@ final class SettingFollower: MemberSettingSource {
   let backup: BackupSwitch
   private let work = BlockingWork()
   private let loops: LoopTable
-  /// Whether the log had changes of settings at the start that the store lacked.
-  private let replaysSettings: Bool
   private let state: Mutex<State>
   private let wakeUps = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
@@ -48,14 +46,12 @@ final class SettingFollower: MemberSettingSource {
     _ own: ResolvedConfiguration,
     _ context: MemberContext,
     loops: LoopTable,
-    backup: BackupSwitch,
-    replaysSettings: Bool
+    backup: BackupSwitch
   ) {
     self.own = own
     self.context = context
     self.loops = loops
     self.backup = backup
-    self.replaysSettings = replaysSettings
     state = Mutex(State(effective: EffectiveSettings(own.source, SettingTable())))
   }
 
@@ -103,7 +99,7 @@ final class SettingFollower: MemberSettingSource {
 
   /// Called when the member has caught up, before it serves clients. Waits for a limited time until the settings are in effect.
   func begin() async {
-    if replaysSettings { _ = await context.local.waitUntilUpToDate() }
+    if context.files.replaysSettings { _ = await context.local.waitUntilUpToDate() }
     state.withLock { $0.isReady = true }
     wakeUps.continuation.yield()
     guard context.status.settings.version > 0 else { return }

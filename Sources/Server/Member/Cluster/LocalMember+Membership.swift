@@ -8,7 +8,7 @@ package import MartletRPC
 import MartletRPCServer
 import MartletRaft
 package import MartletReplica
-package import MartletTelemetry
+import MartletTelemetry
 import MartletThreads
 
 // Membership changes, and requests between members about them.
@@ -93,8 +93,7 @@ extension LocalMember {
   /// Promotes a learner to a voter at the request of a member that does not lead. Throws the status
   /// that the client of that member gets.
   package func promote(
-    _ request: Etcdserverpb.MemberPromoteRequest,
-    _ metrics: MemberMetrics
+    _ request: Etcdserverpb.MemberPromoteRequest
   ) async throws(PeerRefusal) -> Etcdserverpb.MemberPromoteResponse {
     let id = MemberID(request.id)
     let refusal = await replica.ask(ifStopped: .serverStopped) { .promotion(id, $0) }

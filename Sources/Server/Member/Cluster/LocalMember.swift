@@ -1,64 +1,233 @@
 package import Logging
 package import MartletBase
-import MartletMembership
+package import MartletConfiguration
+package import MartletLog
+import MartletMVCC
+import MartletMemberFiles
+package import MartletMembership
 package import MartletPeer
 package import MartletProto
+package import MartletRPCServer
 import MartletRaft
+package import MartletRepair
 package import MartletReplica
-import MartletThreads
+import MartletStartRules
+package import MartletStorage
+import MartletTLS
+package import MartletTelemetry
+package import MartletThreads
 package import Synchronization
 
-/// The identity of the member that this process runs.
-package struct MemberIdentity: Sendable {
-  package var clusterID: ClusterID
-  package var memberID: MemberID
-  /// See `ReplicaConfiguration.epoch`.
-  package var epoch: UInt64
-}
-
-/// This member as a participant in its cluster: its identity and status, and access to its replica
-/// and its peers. It gives no access to the store or to clients. Thread-safe.
+/// This member as a participant in its cluster: its replica with the threads of the log and the store, and its connections to
+/// its peers. It gives no access to the store or to clients. Thread-safe.
 package final class LocalMember: Sendable {
+  /// How far the run has come. It only advances.
+  package enum Phase: UInt8, Sendable {
+    case starting
+    /// The client port is open although the member is not ready, so that operators can ask it what is missing.
+    case reportsOnly
+    /// The member has caught up and opened its client port.
+    case serving
+    /// Follows only `serving`. The health checks report it before the member stops serving.
+    case stopping
+  }
+
   package let identity: MemberIdentity
   package let status: PublishedStatus
   package let replica: ReplicaThread
   package let peers: PeerTransport
+  /// Why this run cannot continue. The supervisor waits for it.
+  package let fatal = FailureLatch()
+  package let quota: StoreQuota
+  package let memory: MemoryGauge
+  package let proposalLimiter: ProposalLimiter
+  package let bookkeeper: RepairBookkeeper
+  package let place: PlaceKeeper
+  package let metrics: MemberMetrics
   package let logger: Logger
   package let tasks: FailingTasks
   /// Whether the member has a key for encryption at rest.
   let isEncrypted: Bool
   package let electionTimeoutNanoseconds: UInt64
-  /// When each listed member has last called the peer port as etcd, which it does several times a second.
-  package let etcdCalls = Mutex<[MemberID: ContinuousClock.Instant]>([:])
   /// How long a proposal may wait for its result before its call fails with `request timed out`.
   package let proposalTimeoutNanoseconds: UInt64
+  /// When each listed member has last called the peer port as etcd, which it does several times a second.
+  package let etcdCalls = Mutex<[MemberID: ContinuousClock.Instant]>([:])
   /// Judges the comparisons of the members' data that this member makes.
   let arbiter = Mutex(HashArbiter())
   /// Notified when the arbiter wants the stores to be compared.
   let storePollSignal = ChangeSignal()
-  private let started = Atomic<Bool>(false)
-  private let stopping = Atomic<Bool>(false)
-  private let reportsOnly = Atomic<Bool>(false)
+  private let founderCheck: FounderCheck
+  private let snapshots: SnapshotExchange
+  /// Closed for a member under repair until `listenForPeers`.
+  private let gate: PeerGate
+  /// The raw value of the `Phase`, which requests compare without decoding it. Only `advance` changes it.
+  private let rawPhase = Atomic<UInt8>(Phase.starting.rawValue)
 
+  /// Starts the threads, which take over `machine` and `log`. `results` gets the replica's output for clients; `peerRequests`
+  /// and `peerHTTP` handle the requests on the peer port that are not part of Raft. When this throws, no thread uses the files.
   package init(
-    _ identity: MemberIdentity,
-    status: PublishedStatus,
-    replica: ReplicaThread,
-    peers: PeerTransport,
-    electionTimeout: Duration,
-    isEncrypted: Bool,
+    _ files: MemberFiles,
+    _ machine: ReplicaMachine,
+    _ log: SegmentedLog<PosixFileSystem>,
+    _ configuration: ResolvedConfiguration,
+    results: some ReplicaResults & Sendable,
+    peerRequests: PeerRequests,
+    peerHTTP: any HTTPHandler,
+    peerTLS: PeerTLS?,
     logger: Logger
-  ) {
-    self.identity = identity
-    self.status = status
-    self.replica = replica
-    self.peers = peers
-    self.isEncrypted = isEncrypted
+  ) throws {
+    let source: ServerConfiguration = configuration.source
+    identity = files.identity
     self.logger = logger
     tasks = FailingTasks(logger)
-    electionTimeoutNanoseconds = electionTimeout.wholeNanoseconds
+    isEncrypted = configuration.keyring != nil
+    electionTimeoutNanoseconds = source.electionTimeout.wholeNanoseconds
     // As in etcd: five seconds for queues and disks, and two election timeouts.
     proposalTimeoutNanoseconds = 5_000_000_000 + 2 * electionTimeoutNanoseconds
+    status = Self.publishStatus(of: machine, files, source, fatal)
+    bookkeeper = RepairBookkeeper(files, machine, source, logger: logger)
+    proposalLimiter = ProposalLimiter(bytesMax: source.limits.proposalBytesMax)
+    metrics = MemberMetrics(source)
+    let warningNanoseconds: UInt64 = source.warningApplyDuration.wholeNanoseconds
+    machine.meter =
+      ApplyReporter(metrics: metrics, logger: logger, warningNanoseconds: warningNanoseconds)
+      .makeMeter()
+    quota = Self.followQuota(of: machine, files.store, source, status)
+    memory = MemoryGauge(source.memory)
+    founderCheck = FounderCheck(isPending: files.isNewFounder)
+    place = PlaceKeeper(files, logger: logger)
+
+    var stopsAfterFailure: [() -> Void] = []
+    defer { for stop in stopsAfterFailure.reversed() { stop() } }
+    let inbox = ReplicaInbox()
+    snapshots = try SnapshotExchange(files, inbox.mailbox, memory, metrics, logger: logger) {
+      [bookkeeper] in
+      bookkeeper.freeSpace(hasLeader: true)
+    }
+    stopsAfterFailure.append(snapshots.stopReceiving)
+    peers = try PeerTransport(
+      PeerConfiguration(files, source, incarnations: place.incarnations),
+      handlers: PeerHandlers(
+        inbox,
+        status: status,
+        fatal: fatal,
+        isStaged: files.directory.isStaged,
+        founderCheck,
+        place,
+        peerRequests,
+        snapshots,
+        logger
+      ),
+      tls: peerTLS,
+      httpHandler: peerHTTP,
+      logger: logger
+    )
+    gate = PeerGate(peers, isOpen: files.plan.repair == nil)
+    let (logWriter, flusher) = try Self.startWriters(files, log, inbox, quota, metrics, logger)
+    stopsAfterFailure += [logWriter.stop, flusher.stop]
+    let effects = MemberEffects(
+      machine,
+      memberID: identity.memberID,
+      status: status,
+      peers: peers,
+      gate: gate,
+      logWriter: logWriter,
+      flusher: flusher,
+      quota: quota,
+      bookkeeper: bookkeeper,
+      place: place,
+      metrics: metrics,
+      fatal: fatal,
+      logger: logger
+    )
+    let loop = ReplicaLoop(
+      inbox.mailbox,
+      effects,
+      results: results,
+      tickNanoseconds: source.heartbeatInterval.wholeNanoseconds,
+      proposalLimiter: proposalLimiter
+    )
+    replica = try ReplicaThread(inbox, loop)
+    stopsAfterFailure = []
+    snapshots.start(files, peers)
+  }
+
+  /// Returns a status that follows the replica's tables and the store's damage.
+  private static func publishStatus(
+    of machine: ReplicaMachine,
+    _ files: MemberFiles,
+    _ source: ServerConfiguration,
+    _ fatal: FailureLatch
+  ) -> PublishedStatus {
+    let integrity = IntegrityStatus(
+      isRepairing: files.plan.repair != nil,
+      divergence: machine.status.divergence,
+      fatal: fatal
+    )
+    let status = PublishedStatus(
+      machine.tables,
+      integrity: integrity,
+      standbyMembers: files.standbyMembers,
+      electionTimeout: source.electionTimeout
+    )
+    machine.tablesChanged = { status.publish($0) }
+    files.store.damage.observe { error in
+      guard error.isDamage else { return fatal.fail("\(ReplicaFailure.unreadable(error))") }
+      integrity.report(Damage(.store, "\(error)"))
+    }
+    return status
+  }
+
+  /// Returns a quota that follows the cluster's settings and the replica's memory.
+  private static func followQuota(
+    of machine: ReplicaMachine,
+    _ store: Store,
+    _ source: ServerConfiguration,
+    _ status: PublishedStatus
+  ) -> StoreQuota {
+    let quota = StoreQuota(store: store)
+    machine.followSettings { table in
+      var rules: SpaceRules = EffectiveSettings(source, table, role: status.role).space
+      quota.follow(rules)
+      if !status.role.mayPropose { rules.compaction = nil }
+      return rules
+    }
+    machine.observeMemory { quota.note($0, hasGrown: $1) }
+    return quota
+  }
+
+  private static func startWriters(
+    _ files: MemberFiles,
+    _ log: SegmentedLog<PosixFileSystem>,
+    _ inbox: ReplicaInbox,
+    _ quota: StoreQuota,
+    _ metrics: MemberMetrics,
+    _ logger: Logger
+  ) throws -> (LogWriter, FlushWorker) {
+    let reservedBytes: Int = DiskSpace.storeReserveBytes(at: files.directory.databasePath)
+    let logWriter = try LogWriter(
+      log: log,
+      in: files.directory,
+      presence: files.presence,
+      metrics: metrics
+    ) { inbox.process(.log($0)) }
+    do {
+      let flusher = try FlushWorker(
+        store: files.store,
+        storage: files.storage.base,
+        quota: quota,
+        reservedBytes: reservedBytes,
+        activities: files.base.activities,
+        metrics: metrics,
+        logger: logger,
+        report: { inbox.mailbox.post(.flusher($0)) }
+      )
+      return (logWriter, flusher)
+    } catch {
+      logWriter.stop()
+      throw error
+    }
   }
 
   package var clusterID: ClusterID { identity.clusterID }
@@ -66,27 +235,6 @@ package final class LocalMember: Sendable {
 
   /// The other members of the cluster, including learners.
   package var others: [MemberID] { status.memberList.members.map(\.id).filter { $0 != memberID } }
-
-  /// Whether the member has caught up and opened its client port.
-  var hasStarted: Bool { started.load(ordering: .acquiring) }
-
-  package func didStart() {
-    servesReportsOnly = false
-    started.store(true, ordering: .releasing)
-  }
-
-  /// Whether the member is shutting down. The health checks report this before it stops serving.
-  package var isStopping: Bool { stopping.load(ordering: .acquiring) }
-
-  package func willStop() {
-    stopping.store(true, ordering: .releasing)
-  }
-
-  /// Whether the client port is open although the member is not ready, so that operators can ask it what is missing.
-  package var servesReportsOnly: Bool {
-    get { reportsOnly.load(ordering: .acquiring) }
-    set { reportsOnly.store(newValue, ordering: .releasing) }
-  }
 
   package func responseHeader(revision: Revision) -> Etcdserverpb.ResponseHeader {
     Etcdserverpb.ResponseHeader(
@@ -97,45 +245,70 @@ package final class LocalMember: Sendable {
     )
   }
 
-  /// Proposes a request in the member's own name. It is accepted even when client requests are rejected because
-  /// too many are pending, and has no response. Returns false on a standby, and when the replica has stopped.
-  @discardableResult
-  package func proposeOwn(_ operation: ReplicatedOperation, _ request: some Message) -> Bool {
-    proposeOwn([(operation, request)])
+  // MARK: From the start to the stop
+
+  /// The background jobs that need only the replica and the peers.
+  package var jobs: [BackgroundJobs.Job] {
+    [
+      HashChecker(member: self).run,
+      ClusterVersionMonitor(member: self).run,
+      PeerMemoryMonitor(member: self, quota: quota).run,
+      bookkeeper.run,
+      place.run,
+      { await self.founderCheck.run(self) },
+    ]
   }
 
-  /// Proposes several requests in the member's own name, which are appended to the log together. Returns false on a
-  /// standby, and when the replica has stopped.
-  @discardableResult
-  package func proposeOwn(_ requests: [(ReplicatedOperation, any Message)]) -> Bool {
-    guard status.role.mayPropose else { return false }
-    var batch = ProposalBatch(epoch: identity.epoch, capacity: 64)
-    for (operation, request) in requests {
-      request.encoded().withUnsafeBytes { batch.append(operation, handle: .none, request: $0) }
+  /// Binds the addresses for peers, and lets a member under repair dial them. Throws `StartError.listen`.
+  package func listenForPeers(on urls: [ServerURL]) async throws -> [String] {
+    defer { gate.open() }
+    do {
+      return try await peers.listen(on: urls)
+    } catch let error as PeerListenError {
+      throw StartError.listen(address: error.address, reason: error.reason)
     }
-    return replica.post(.ownProposals(batch.take()))
   }
 
-  /// Suspends until this member has applied everything that any member had acknowledged before the call. Returns
-  /// false when that takes longer than a proposal may, or when the task is cancelled.
-  package func waitUntilUpToDate() async -> Bool {
-    await confirm { .whenUpToDate($0) }
+  package func advance(to phase: Phase) {
+    let previous: UInt8 = rawPhase.exchange(phase.rawValue, ordering: .acquiringAndReleasing)
+    precondition(
+      phase == .stopping ? previous == Phase.serving.rawValue : previous < phase.rawValue,
+      "the phase \(phase) cannot follow number \(previous)"
+    )
   }
 
-  /// Like `waitUntilUpToDate`, but suspends only until a quorum has confirmed the leader.
-  package func waitUntilLeaderIsConfirmed() async -> Bool {
-    await confirm { .whenLeaderIsConfirmed($0) }
+  var hasStarted: Bool { rawPhase.load(ordering: .acquiring) >= Phase.serving.rawValue }
+  package var isStopping: Bool { rawPhase.load(ordering: .acquiring) == Phase.stopping.rawValue }
+  package var servesReportsOnly: Bool {
+    rawPhase.load(ordering: .acquiring) == Phase.reportsOnly.rawValue
   }
 
-  private func confirm(
-    with input: (@escaping @Sendable (Bool) -> Void) -> ReplicaThread.Input
-  ) async -> Bool {
-    if status.readsAreLocal { return true }
-    guard status.role.canConfirmReads else { return false }
-    let result = OneShot<Bool>()
-    guard replica.post(input({ result.give($0) })) else { return false }
-    return await withTimeout(.nanoseconds(proposalTimeoutNanoseconds)) {
-      await result.wait(ifCancelled: false)
+  /// See `EmbeddedMember.isRemoved`.
+  package var isRemoved: Bool { status.memberList.isRemoved(memberID) || fatal.isRemoval }
+
+  /// Nil unless the member must open its files again, as after damage. It is the input of that start, and is complete after
+  /// `stopReplica`.
+  package var diagnosis: Diagnosis? {
+    guard let finding = status.integrity.finding, !isRemoved else { return nil }
+    var state = status.integrity.stateForRepair
+    if case .damage(let damage) = finding, damage.cause == .lostEntries { state = .unknown }
+    var diagnosis = Diagnosis(finding, members: bookkeeper.knownMembers, state: state)
+    diagnosis.history = bookkeeper.history
+    return diagnosis
+  }
+
+  /// Closes the connections to the peers, which ends all calls to them and all snapshot transfers.
+  package func stopPeers() async {
+    await concurrently(snapshots.stopSending, and: peers.stop)
+    snapshots.stopReceiving()
+  }
+
+  /// Ends the threads of the replica, the log and the store, which closes the log. It blocks while the disk hangs.
+  package func stopReplica() {
+    if let damage = status.integrity.damage {
+      // The replica knows its votes and acknowledgements better than damaged files do.
+      replica.call(.stopForRepair(.reported(damage.description))) { _ in }
     }
+    replica.stop()
   }
 }

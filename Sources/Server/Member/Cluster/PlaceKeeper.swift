@@ -44,11 +44,11 @@ package final class PlaceKeeper: Sendable {
   private static let retryNanoseconds: UInt64 = 1_000_000_000
   private static let idleNanoseconds: UInt64 = 3600_000_000_000
 
-  init(_ opened: OpenedMember, logger: Logger) {
-    var record: PlaceRecord? = opened.plan.place
-    address = opened.plan.address
+  init(_ files: MemberFiles, logger: Logger) {
+    var record: PlaceRecord? = files.plan.place
+    address = files.plan.address
     incarnations = IncarnationRegistry(record?.incarnations) { [wakeUps] in wakeUps.post(()) }
-    path = opened.directory.path
+    path = files.directory.path
     self.logger = logger
     here = FileLocation(ofDataDirectory: path)
     if record?.location?.isSame(as: here) == true { record?.location = here }

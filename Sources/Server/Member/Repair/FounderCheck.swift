@@ -14,7 +14,7 @@ import Synchronization
 /// Finds out whether a founder without data has lost its data directory, when its start could not because its peers were
 /// down. Until the member has a leader, it ignores a candidate with log entries unless that candidate has confirmed that
 /// this member has never started. Thread-safe.
-package final class FounderCheck: Sendable {
+final class FounderCheck: Sendable {
   private let isPending: Atomic<Bool>
   private let confirming = Mutex<Set<MemberID>>([])
 
@@ -35,7 +35,7 @@ package final class FounderCheck: Sendable {
   }
 
   /// The background job.
-  package func run(_ member: LocalMember) async {
+  func run(_ member: LocalMember) async {
     guard isPending.load(ordering: .relaxed) else { return }
     await withDiscardingTaskGroup { group in
       for peer in member.others { group.addTask { await self.ask(peer, member) } }

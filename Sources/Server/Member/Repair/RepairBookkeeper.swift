@@ -36,7 +36,12 @@ package final class RepairBookkeeper: Sendable {
   private static let retryNanoseconds: UInt64 = 1_000_000_000
   private static let idleNanoseconds: UInt64 = 3600_000_000_000
 
-  init(_ opened: OpenedMember, _ source: ServerConfiguration, logger: Logger) {
+  init(
+    _ opened: MemberFiles,
+    _ machine: ReplicaMachine,
+    _ source: ServerConfiguration,
+    logger: Logger
+  ) {
     let directory = opened.directory
     record = opened.plan.repair
     files = RepairFiles(dataDirectory: directory.path)
@@ -47,13 +52,13 @@ package final class RepairBookkeeper: Sendable {
     members = Mutex(
       KnownMembers(
         memberID: opened.identity.memberID,
-        table: opened.standbyMembers ?? opened.machine.tables.members,
+        table: opened.standbyMembers ?? machine.tables.members,
         logLocation: KnownMembers.logLocation(of: source.logDirectory)
       )
     )
     hasCaughtUp = Atomic(opened.plan.repair == nil)
     hasRecord = Atomic(opened.plan.repair != nil)
-    let status = opened.machine.status
+    let status = machine.status
     hasData = Atomic(status.divergence == nil && status.applied > .zero)
   }
 

@@ -22,7 +22,6 @@ package final class Scrubber: Sendable {
   private let directory: DataDirectory
   private let store: LMDBStorage
   private let log: LogScrubber<PosixFileSystem>
-  private let bookkeeper: RepairBookkeeper
   private let stored: Mutex<ScrubSchedule>
   /// Serializes writes of the schedule's file. Readers of `stored` do not wait for them.
   private let saving = Mutex(())
@@ -35,13 +34,12 @@ package final class Scrubber: Sendable {
   private static let retryShare = 1.0 / 24
   private static let sleepSecondsMax = 365.0 * 24 * 3600
 
-  init(_ member: LocalMember, _ opened: OpenedMember, _ bookkeeper: RepairBookkeeper) {
+  package init(_ member: LocalMember, _ files: MemberFiles) {
     self.member = member
-    self.bookkeeper = bookkeeper
-    directory = opened.directory
-    store = opened.base
-    log = opened.log.scrubber
-    var schedule = ScrubSchedule(bookkeeper.files.scrub.read(), now: Self.now)
+    directory = files.directory
+    store = files.base
+    log = files.logScrubber
+    var schedule = ScrubSchedule(member.bookkeeper.files.scrub.read(), now: Self.now)
     if store.hasSkippedRecords { schedule.expire() }
     stored = Mutex(schedule)
   }
@@ -118,7 +116,7 @@ package final class Scrubber: Sendable {
 
   /// Returns the bytes that were verified; nil when `pace` has cancelled the scrub.
   private func verifyFiles(pace: (_ bytes: Int) -> Bool) throws -> Int? {
-    bookkeeper.verify()
+    member.bookkeeper.verify()
     guard try directory.currentIdentity() != nil else {
       throw DataDirectoryError.identityMissing(directory.path)
     }
@@ -150,6 +148,6 @@ package final class Scrubber: Sendable {
 
   private func save() {
     // After a failure, the next start only scrubs earlier than necessary.
-    saving.withLock { _ in _ = try? bookkeeper.files.scrub.write(schedule.fields) }
+    saving.withLock { _ in _ = try? member.bookkeeper.files.scrub.write(schedule.fields) }
   }
 }

@@ -19,24 +19,25 @@ final class SnapshotExchange: Sendable {
 
   /// Also removes files of snapshots that an earlier run of the member left in the store's directory.
   init(
-    _ opened: OpenedMember,
+    _ files: MemberFiles,
     _ mailbox: Mailbox<ReplicaThread.Input>,
+    _ memory: MemoryGauge,
     _ metrics: MemberMetrics,
     logger: Logger,
     lacksRoom: @escaping @Sendable () -> Void
   ) throws {
-    SnapshotFiles.removeLeftovers(in: opened.directory.databasePath)
+    SnapshotFiles.removeLeftovers(in: files.directory.databasePath)
     self.mailbox = mailbox
     self.logger = logger
     importer = try SnapshotImporter(
-      storage: opened.base,
-      directory: opened.directory.databasePath,
-      clusterID: opened.identity.clusterID,
+      storage: files.base,
+      directory: files.directory.databasePath,
+      clusterID: files.identity.clusterID,
       logger: logger,
       synced: { metrics.snapshotFileSyncs.recordNanoseconds($0) },
       lacksRoom: lacksRoom,
       flush: { _ = await mailbox.ask(ifStopped: .failure(.stopped)) { .flushAll($0) } },
-      hasFreeMemory: { [memory = opened.memory] in memory.allowsSecondIndex },
+      hasFreeMemory: { memory.allowsSecondIndex },
       offer: { snapshot, message in
         await mailbox.ask(ifStopped: false) { .snapshot(snapshot, message, $0) }
       }
@@ -44,10 +45,10 @@ final class SnapshotExchange: Sendable {
   }
 
   /// Begins to send the snapshots that Raft wants, through `peers`.
-  func start(_ opened: OpenedMember, _ peers: PeerTransport) {
+  func start(_ files: MemberFiles, _ peers: PeerTransport) {
     let mailbox = mailbox
     let sender = SnapshotSender(
-      storage: opened.base,
+      storage: files.base,
       logger: logger,
       flush: {
         // A failed flush does not matter, because what was flushed before is a valid snapshot as well.

@@ -23,7 +23,7 @@ package final class PublishedStatus: Sendable {
   package let integrity: IntegrityStatus
   package let role: MemberRole
   package let progress: PublishedProgress
-  /// See `OpenedMember.standbyMembers`.
+  /// See `MemberFiles.standbyMembers`.
   private let standbyMembers: MemberTable?
   private let removalNotices: Mutex<RemovalNotices>
   private let term = Atomic<UInt64>(0)

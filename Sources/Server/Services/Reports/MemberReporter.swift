@@ -4,12 +4,13 @@ package import MartletConfiguration
 package import MartletEnrollment
 import MartletEtcdFiles
 import MartletMVCC
-package import MartletMember
-package import MartletMemberFiles
+import MartletMember
+import MartletMemberFiles
 import MartletPeer
 package import MartletProto
 import MartletRaft
 import MartletReplica
+import MartletStandby
 import MartletStorage
 import MartletTelemetry
 import MartletThreads
@@ -26,14 +27,11 @@ package final class MemberReporter: Sendable {
   private let certificates: CertificateExpiry
   private let process: ProcessReporter
   private let relocation: Relocation
-  private let place: PlaceKeeper
   private let safeguards: Safeguards
   private let clusterSettings: any MemberSettingSource
   private let backup: @Sendable () -> Martletpb.BackupReport?
-  private let standby: @Sendable () -> Martletpb.StandbyReport?
   /// The fields that never change.
   private let settings: Martletpb.MemberReport
-  private let directory: DataDirectory
   private let progress: ProgressReporter
   /// Nil if the member never syncs.
   private let logProbe: DiskProbe?
@@ -47,27 +45,22 @@ package final class MemberReporter: Sendable {
   /// Shorter operations are routine.
   private static let operationSecondsMin: UInt64 = 5
 
-  /// `backup` and `standby` must not block.
+  /// `backup` must not block.
   package init(
     _ shared: MemberContext,
     _ configuration: ResolvedConfiguration,
-    directory: DataDirectory,
     certificates: CertificateExpiry,
     process: ProcessReporter,
     relocation: Relocation,
-    place: PlaceKeeper,
     safeguards: Safeguards,
     clusterSettings: any MemberSettingSource,
-    backup: @escaping @Sendable () -> Martletpb.BackupReport? = { nil },
-    standby: @escaping @Sendable () -> Martletpb.StandbyReport? = { nil }
+    backup: @escaping @Sendable () -> Martletpb.BackupReport?
   ) {
     self.backup = backup
-    self.standby = standby
     self.shared = shared
     self.certificates = certificates
     self.process = process
     self.relocation = relocation
-    self.place = place
     self.safeguards = safeguards
     self.clusterSettings = clusterSettings
     let source = configuration.source
@@ -81,7 +74,7 @@ package final class MemberReporter: Sendable {
     settings.runsInPod = source.runsInPod
     settings.unservedClientURLs = configuration.unservedClientURLs
     self.settings = settings
-    self.directory = directory
+    let directory: DataDirectory = shared.files.directory
     let log = DiskProbe(directory: directory.logPath)
     let store = DiskProbe(directory: directory.databasePath)
     logProbe = source.unsafeNoFsync ? nil : log
@@ -96,14 +89,14 @@ package final class MemberReporter: Sendable {
     report.leaderID = replica.leader.rawValue
     report.raftTerm = replica.term.rawValue
     report.appliedIndex = replica.applied.rawValue
-    report.dbBytes = Int64(max(shared.storage.base.bytesAllocated, shared.storage.bytesInUse))
+    report.dbBytes = Int64(max(shared.files.base.bytesAllocated, shared.files.storage.bytesInUse))
     report.dbBytesInUse = Int64(shared.quota.bytesUsed)
     report.space = shared.space.report
     report.certificates = certificates.reports
     report.certificateUses = shared.registrar?.keeper.certificateUses ?? []
     report.credentialsFailure = shared.registrar?.keeper.failure ?? ""
     report.advertisedPeerURLs = relocation.unlistedURLs
-    report.copies = shared.local.peers.copies + place.copies
+    report.copies = shared.local.peers.copies + shared.local.place.copies
     let effective: EffectiveSettings = clusterSettings.effective
     report.settings = Martletpb.MemberSettings(effective, of: shared.memberID.rawValue)
     report.safeguards = safeguards.report(with: effective)
@@ -123,10 +116,10 @@ package final class MemberReporter: Sendable {
         revision: shared.store.currentRevision.rawValue
       )
     }
-    report.keptFiles = shared.bookkeeper.keptFiles
+    report.keptFiles = shared.local.bookkeeper.keptFiles
     report.operations = operations
     report.backup = backup()
-    report.standby = standby()
+    report.standby = shared.standby?.report
     if let audit = shared.audit?.status {
       report.auditLostLines = Int64(audit.lostLines)
       report.auditFailure = audit.failure ?? ""
@@ -182,7 +175,7 @@ package final class MemberReporter: Sendable {
 
   private func missingFile() async -> String? {
     try? await work.run(name: "martlet-files", about: "the disk", within: Self.queryTimeout) {
-      [presence = shared.presence] in
+      [presence = shared.files.presence] in
       presence.findMissing().map(Self.absolute)
     }
   }
@@ -199,12 +192,13 @@ package final class MemberReporter: Sendable {
   }
 
   private func checkEncryption() async -> EncryptionCheck? {
+    let directory: DataDirectory = shared.files.directory
     guard directory.dataKey != nil else { return nil }
     return try? await work.run(
       name: "martlet-keys",
       about: "the key file",
       within: Self.queryTimeout
-    ) { [directory] in
+    ) {
       let plain: [String] = ((try? directory.etcdFiles()) ?? []).prefix(Self.plainFilesMax).map(
         Self.absolute
       )
@@ -223,7 +217,7 @@ package final class MemberReporter: Sendable {
   }
 
   private var operations: [Martletpb.OperationReport] {
-    shared.base.activities.running.compactMap { activity in
+    shared.files.base.activities.running.compactMap { activity in
       let seconds = MonotonicTime.now.nanoseconds(since: activity.start) / 1_000_000_000
       guard seconds >= Self.operationSecondsMin else { return nil }
       return Martletpb.OperationReport(

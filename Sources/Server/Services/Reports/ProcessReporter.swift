@@ -31,7 +31,7 @@ package final class ProcessReporter: Sendable {
     report.clientBytes = Int64(connections.bytes)
     report.closedConnections = UInt64(connections.closedCount)
     report.leaseBytes = Int64(shared.leases.memoryBytes)
-    report.cacheBytes = Int64(shared.base.cachedBytes)
+    report.cacheBytes = Int64(shared.files.base.cachedBytes)
     latest.withLock { $0 = report }
   }
 

@@ -8,7 +8,7 @@ import MartletReplica
 import MartletStartRules
 import MartletStorage
 
-extension OpenedMember {
+extension MemberFiles {
   /// Creates a log only for a new store. An empty log in the place of a lost one would later look like a member that
   /// has never voted.
   static func openLog(

@@ -1,52 +1,32 @@
 package import Logging
 package import MartletBase
 package import MartletConfiguration
+import MartletCrypto
 import MartletFiles
 package import MartletLog
-package import MartletMVCC
+import MartletMVCC
 package import MartletMemberFiles
 import MartletMembership
 import MartletRaft
 import MartletRepair
 package import MartletReplica
 package import MartletStartRules
-package import MartletStorage
+import MartletStorage
 import MartletThreads
 
-/// The opened files of a member and the replica's state machine built from them. No thread has been
-/// started yet.
-package struct OpenedMember {
-  package let directory: DataDirectory
-  package let store: Store
-  package let storage: TieredStorage
-  /// The database below `storage`.
-  package let base: LMDBStorage
-  package let memory: MemoryGauge
-  package let log: SegmentedLog<PosixFileSystem>
-  package let machine: ReplicaMachine
-  package let identity: MemberIdentity
-  /// See `RecoveredMember.replaysSettings`.
-  package let replaysSettings: Bool
-  let plan: StartPlan
-  /// Whether the member is a founder that has taken part in no term yet.
-  let isNewFounder: Bool
-  /// The member table that a standby uses instead of the replicated one, which is the primary's. Nil for other members.
-  let standbyMembers: MemberTable?
-
-  /// The directory must have the current format. When this throws, the caller has to close `directory`.
-  package init(
-    _ configuration: ResolvedConfiguration,
-    directory: DataDirectory,
+extension MemberFiles {
+  /// Opens the store and the log of a locked directory in the current format, and recovers the replica's state from them. The
+  /// machine and the log are for `LocalMember`. When this throws, the caller has to unlock `directory`.
+  package static func open(
+    _ directory: DataDirectory,
     plan: StartPlan,
+    _ configuration: ResolvedConfiguration,
     logger: Logger
-  ) throws {
+  ) throws -> (files: MemberFiles, machine: ReplicaMachine, log: SegmentedLog<PosixFileSystem>) {
     let source = configuration.source
-    self.directory = directory
-    self.plan = plan
-    memory = MemoryGauge(source.memory)
     let who = plan.owner
     let path = directory.path
-    standbyMembers =
+    let standbyMembers: MemberTable? =
       directory.identity?.isStandby == true
       ? try MemberTable(alone: who.memberID, who.clusterID, configuration) : nil
     let dataKey = try directory.prepareDataKey(with: configuration.keyring)
@@ -57,7 +37,7 @@ package struct OpenedMember {
       )
       try directory.writeIdentity(memberID: who.memberID, clusterID: who.clusterID)
     }
-    identity = MemberIdentity(
+    let identity = MemberIdentity(
       clusterID: who.clusterID,
       memberID: who.memberID,
       epoch: UInt64.random(in: 1 ... .max)
@@ -67,12 +47,82 @@ package struct OpenedMember {
         "--unsafe-no-fsync: acknowledged writes are LOST when this machine stops or crashes"
       )
     }
+    let base: LMDBStorage = try openStore(in: directory, dataKey, plan, configuration, logger)
+    let replica = ReplicaConfiguration(configuration, identity)
+    Self.reportMemoryLimit(source, logger)
+    let opening = Mailbox<Void>()
+    defer { opening.close() }
+    Self.warnOfLowMemory(source.memory, until: opening, logger)
+    func recover() throws -> RecoveredMember<PosixFileSystem> {
+      try RecoveredMember(
+        Self.openLog(in: directory, beside: base, plan, source, replica, logger),
+        over: base,
+        of: who.memberID,
+        origin: plan.firstMetadata,
+        repair: plan.repair?.state
+      )
+    }
+    var member: RecoveredMember<PosixFileSystem> = try recover()
+    if !directory.isStaged {
+      Self.changeLink(StoreLink(dataDirectory: path).create, logger)
+      // A marker that stays only costs the next start some time.
+      for marker in [StateFile.verifyAtStart, .bootstrapping] { try? marker.set(false, in: path) }
+    }
+    let isNewFounder: Bool =
+      member.restored.hardState.term == .zero && member.metadata.applied.index == .zero
+      && !member.restored.awaitsSnapshot
+    if plan.force == .applies { try Self.forceNewCluster(&member, in: directory, logger) }
+    if StateFile.raiseRevision.exists(in: path) {
+      if member.isAlone {
+        try (consume member).raiseRevision(at: .now)
+        member = try recover()
+        logger.notice(
+          "raised the revision after a recovery, so that clients read their keys again",
+          metadata: ["revision": "\(member.store.currentRevision)"]
+        )
+      }
+      try StateFile.raiseRevision.set(false, in: path)
+    }
+    member.restored.divergence = plan.divergence
+    // After a crash before this point the member is still alone, so forcing again is harmless.
+    if plan.force != .spent { try StateFile.forcedNewCluster.set(plan.force != .none, in: path) }
+    let machine = try member.makeMachine(replica, seed: UInt64.random(in: 0 ... .max))
+    logger.info(
+      "opened the data directory",
+      metadata: [
+        "path": "\(configuration.dataDirectoryPath)", "revision": "\(member.store.currentRevision)",
+        "applied": "\(member.metadata.applied.index)",
+        "entries": "\(member.restored.entries.count)",
+        "read": base.hasSkippedRecords ? "index" : "records",
+      ]
+    )
+    let files = try MemberFiles(
+      directory,
+      base,
+      member,
+      leases: machine.leases,
+      plan: plan,
+      identity: identity,
+      isNewFounder: isNewFounder,
+      standbyMembers: standbyMembers
+    )
+    return (files, machine, member.log)
+  }
+
+  private static func openStore(
+    in directory: DataDirectory,
+    _ dataKey: SecretKey?,
+    _ plan: StartPlan,
+    _ configuration: ResolvedConfiguration,
+    _ logger: Logger
+  ) throws -> LMDBStorage {
+    let source: ServerConfiguration = configuration.source
     var options = LMDBStorage.Options(memory: source.memory)
     let isNew: Bool = !Files.exists(directory.databaseFile)
     options.encoding.key = dataKey
     options.encoding.compresses = source.compressesStore
     options.prefersSpeed = true
-    let isTrusted = !StateFile.verifyAtStart.exists(in: path)
+    let isTrusted = !StateFile.verifyAtStart.exists(in: directory.path)
     options.checksPagesDuringScan = isTrusted
     options.mayStartFromIndex = isTrusted
     options.cacheBytes = source.storeCacheBytes
@@ -91,60 +141,7 @@ package struct OpenedMember {
     options.atStep = { if $0 == .renamed { Self.changeLink(link.refresh, logger) } }
     // The new files of a repair may need the space of the former store. A failure is reported below.
     if plan.repair != nil || isNew { try? link.refresh() }
-    let base = try LMDBStorage(path: directory.databaseFile, options: options)
-    self.base = base
-    let replica = Self.replicaConfiguration(configuration, identity)
-    Self.reportMemoryLimit(source, logger)
-    let opening = Mailbox<Void>()
-    defer { opening.close() }
-    Self.warnOfLowMemory(source.memory, until: opening, logger)
-    func open() throws -> RecoveredMember<PosixFileSystem> {
-      try RecoveredMember(
-        Self.openLog(in: directory, beside: base, plan, source, replica, logger),
-        over: base,
-        of: who.memberID,
-        origin: plan.firstMetadata,
-        repair: plan.repair?.state
-      )
-    }
-    var member: RecoveredMember<PosixFileSystem> = try open()
-    if !directory.isStaged {
-      Self.changeLink(link.create, logger)
-      // A marker that stays only costs the next start some time.
-      for marker in [StateFile.verifyAtStart, .bootstrapping] { try? marker.set(false, in: path) }
-    }
-    isNewFounder =
-      member.restored.hardState.term == .zero && member.metadata.applied.index == .zero
-      && !member.restored.awaitsSnapshot
-    if plan.force == .applies { try Self.forceNewCluster(&member, in: directory, logger) }
-    if StateFile.raiseRevision.exists(in: path) {
-      if member.isAlone {
-        try (consume member).raiseRevision(at: .now)
-        member = try open()
-        logger.notice(
-          "raised the revision after a recovery, so that clients read their keys again",
-          metadata: ["revision": "\(member.store.currentRevision)"]
-        )
-      }
-      try StateFile.raiseRevision.set(false, in: path)
-    }
-    member.restored.divergence = plan.divergence
-    // After a crash before this point the member is still alone, so forcing again is harmless.
-    if plan.force != .spent { try StateFile.forcedNewCluster.set(plan.force != .none, in: path) }
-    replaysSettings = member.replaysSettings
-    store = member.store
-    storage = member.storage
-    log = member.log
-    machine = try member.makeMachine(replica, seed: UInt64.random(in: 0 ... .max))
-    logger.info(
-      "opened the data directory",
-      metadata: [
-        "path": "\(configuration.dataDirectoryPath)", "revision": "\(store.currentRevision)",
-        "applied": "\(member.metadata.applied.index)",
-        "entries": "\(member.restored.entries.count)",
-        "read": base.hasSkippedRecords ? "index" : "records",
-      ]
-    )
+    return try LMDBStorage(path: directory.databaseFile, options: options)
   }
 
   private static func changeLink(_ change: () throws -> Void, _ logger: Logger) {
@@ -208,66 +205,6 @@ package struct OpenedMember {
       "--force-new-cluster: removed all other members; this member continues as a single-member cluster",
       metadata: ["member": "\(member.memberID)", "changes": "\(count)"]
     )
-  }
-
-  /// The longest time for which an applied entry stays in a memtable that is not full.
-  private static let flushSeconds = 10
-
-  private static func replicaConfiguration(
-    _ configuration: ResolvedConfiguration,
-    _ identity: MemberIdentity
-  ) -> ReplicaConfiguration {
-    let source = configuration.source
-    var replica = ReplicaConfiguration(
-      memberID: identity.memberID,
-      epoch: identity.epoch,
-      loopCount: source.memory.eventLoopCount,
-      name: source.name,
-      clientURLs: configuration.advertiseClientURLs.map(\.description)
-    )
-    replica.fit(to: source.memory)
-    replica.clusterVersion = Version.cluster
-    replica.isReconfigurationStrict = source.strictReconfigCheck
-    replica.offeredLevel = source.offeredLevel
-    replica.promotesLearners = source.autoPromoteLearners
-    replica.leaderPriority = source.leaderPriority
-    replica.advancesFirstTimeout = source.initialElectionTickAdvance
-    replica.raft.preVote = source.preVote
-    replica.raft.electionTimeoutTicks = max(
-      2,
-      Int(source.electionTimeout / source.heartbeatInterval)
-    )
-    replica.leaseExtensionNanoseconds = source.electionTimeout.wholeNanoseconds
-    replica.ticksPerSecond = max(1, Int(.seconds(1) / source.heartbeatInterval))
-    replica.unsealedTicksMax = UInt64(Self.flushSeconds * replica.ticksPerSecond)
-    replica.patienceTicks = Int(
-      ((Duration.seconds(5) + source.electionTimeout * 2) / source.heartbeatInterval).rounded()
-    )
-    if configuration.snapshotCount != ServerConfiguration.snapshotCountDefault {
-      replica.unsealedEntriesMax = UInt64(configuration.snapshotCount)
-    }
-    replica.catchUpEntriesMax = UInt64(max(source.snapshotCatchUpEntries, 1))
-    return replica
-  }
-}
-
-/// Why a member did not start, for causes that have no more specific error.
-public enum StartError: Error, CustomStringConvertible, Sendable {
-  case notAMember(name: String)
-  case listen(address: String, reason: String)
-  case failed(String)
-  case notReady(seconds: Int)
-  /// The cluster has removed this member, whose data cannot be used again.
-  case removed
-
-  public var description: String {
-    switch self {
-    case .notAMember(let name): "--initial-cluster does not name this member, \(name)"
-    case .listen(let address, let reason): "cannot listen on \(address): \(reason)"
-    case .failed(let reason): reason
-    case .removed: Refusal.removed.description
-    case .notReady(let seconds): "no leader was elected within \(seconds) seconds"
-    }
   }
 }
 

@@ -8,13 +8,14 @@ import MartletPeer
 import MartletRPC
 import MartletRaft
 import MartletReplica
+import MartletStartRules
 import MartletTelemetry
 import MartletThreads
 import NIOCore
 
-// Connects a member with the transport to its peers.
-extension RunningMember {
-  static func peerHandlers(
+extension PeerHandlers {
+  /// Connects a member with the transport to its peers.
+  init(
     _ inbox: ReplicaInbox,
     status: PublishedStatus,
     fatal: FailureLatch,
@@ -24,9 +25,9 @@ extension RunningMember {
     _ requests: PeerRequests,
     _ snapshots: SnapshotExchange,
     _ logger: Logger
-  ) -> PeerHandlers {
+  ) {
     let mailbox = inbox.mailbox
-    var handlers = PeerHandlers(
+    self.init(
       received: { inbox.process(.peerMessages(founderCheck.admitted($0), bytes: $1)) },
       unreachable: { mailbox.post(.unreachable($0)) },
       connected: { mailbox.post(.connected($0)) },
@@ -44,7 +45,7 @@ extension RunningMember {
         fatal.fail("\(StartError.removed)", isRemoval: true)
       }
     )
-    handlers.clockDrifts = { peer, drift in
+    clockDrifts = { peer, drift in
       logger.log(
         .clockDrift,
         [
@@ -54,50 +55,44 @@ extension RunningMember {
         ]
       )
     }
-    handlers.applied = { peer, index, isProbe in
+    applied = { peer, index, isProbe in
       // Probes stand in for missing heartbeats. Other peers may have another history.
       if isProbe, ![.none, peer].contains(status.current.leader) { return }
       status.progress.note(applied: index, by: peer)
     }
-    handlers.selfIsCopy = { fatal.fail(place.noteRival(hasReplacedThis: false)) }
-    handlers.selfIsReplaced = { fatal.fail(place.noteRival(hasReplacedThis: true)) }
-    handlers.clusterLevel = { status.featureLevel }
-    handlers.offered = { mailbox.post(.offered($0, $1)) }
-    handlers.priority = { mailbox.post(.priority($0, $1)) }
-    handlers.distant = { mailbox.post(.leadership(.peerDistant($0, near: $1))) }
-    handlers.down = { mailbox.post(.down($0)) }
-    handlers.portUnreachable = { mailbox.post(.leadership(.portUnreachable)) }
-    handlers.requests = requests
-    handlers.requests.hashAtIndex = { request, _ throws(RPCStatus) in
+    selfIsCopy = { fatal.fail(place.noteRival(hasReplacedThis: false)) }
+    selfIsReplaced = { fatal.fail(place.noteRival(hasReplacedThis: true)) }
+    clusterLevel = { status.featureLevel }
+    offered = { mailbox.post(.offered($0, $1)) }
+    priority = { mailbox.post(.priority($0, $1)) }
+    distant = { mailbox.post(.leadership(.peerDistant($0, near: $1))) }
+    down = { mailbox.post(.down($0)) }
+    portUnreachable = { mailbox.post(.leadership(.portUnreachable)) }
+    self.requests = requests
+    self.requests.hashAtIndex = { request, _ throws(RPCStatus) in
       try await HashChecker.answer(request, mailbox)
     }
-    handlers.requests.appliedEntries = { request, _ throws(RPCStatus) in
+    self.requests.appliedEntries = { request, _ throws(RPCStatus) in
       try await LocalMember.respond(to: request, mailbox)
     }
-    return handlers
-  }
-
-  /// Binds the addresses for peers, once a repair is not delayed any more. Throws `StartError.listen`.
-  package func listenForPeers(_ configuration: ResolvedConfiguration) async throws -> [String] {
-    try await waitForRepairDelay()
-    defer { gate.open() }
-    do {
-      return try await local.peers.listen(on: configuration.peerListeners)
-    } catch let error as PeerListenError {
-      throw StartError.listen(address: error.address, reason: error.reason)
-    }
-  }
-}
-
-extension OpenedMember {
-  /// A standby binds its peer port, which it needs after a promotion, but as a cluster of its own: it rejects the
-  /// primary's members.
-  var peerClusterID: ClusterID {
-    standbyMembers == nil ? identity.clusterID : .founded(by: [identity.memberID])
   }
 }
 
 extension PeerConfiguration {
+  init(_ files: MemberFiles, _ source: ServerConfiguration, incarnations: IncarnationRegistry) {
+    let own: MemberIdentity = files.identity
+    // A standby binds its peer port, which it needs after a promotion, but as a cluster of its own: it rejects the
+    // primary's members.
+    self.init(
+      clusterID: files.standbyMembers == nil ? own.clusterID : .founded(by: [own.memberID]),
+      memberID: own.memberID,
+      serverVersion: Version.etcdCompatible,
+      source
+    )
+    self.incarnations = incarnations
+    if !files.plan.announcesAddress { advertisedURLs = [] }
+  }
+
   package init(
     clusterID: ClusterID,
     memberID: MemberID,
