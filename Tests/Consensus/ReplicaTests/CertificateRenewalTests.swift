@@ -144,6 +144,16 @@ struct CertificateRenewalTests {
     #expect(cluster.renew(replacement)?.generation == 3)
   }
 
+  @Test func aRenewalThatIsAppliedAfterItsUsersDeletionIsRefused() throws {
+    var cluster = try Cluster()
+    let first: Record = cluster.issue()
+    cluster.now = 600
+    guard case .issue(_, let change?) = cluster.decide(first) else { throw CancellationError() }
+    try cluster.auth.deleteUser(AuthName("app".utf8))
+    #expect(cluster.apply(change) == .actorRevoked)
+    #expect(cluster.table.certificates == [first])
+  }
+
   @Test func aRevocationIncludesTheTokensOfThePredecessors() throws {
     var cluster = try Cluster()
     let first: Record = cluster.issue()

@@ -82,7 +82,7 @@ enum CertificateCommand {
     if let text = try await authorities(for: output.authority, response.authority, invocation) {
       files.append((output.authority, text, 0o644))
     }
-    try PrivateFiles.write(files)
+    try write(files, certificateFile: output.certificate)
     try await report(user, output, expires: Int(response.expires), invocation)
   }
 
@@ -102,6 +102,13 @@ enum CertificateCommand {
     } catch let error as ClientError where error.code == .userNotFound {
       throw Failure(error).adding("create the user with `martletctl user add NAME --no-password`")
     }
+  }
+
+  /// Excludes a concurrent `certificate renew`, which would put a certificate for the old key beside the new key.
+  private static func write(_ files: [PrivateFiles.Content], certificateFile: String) throws {
+    let lock: OpenFile? = AdminConfig.lockDirectory(of: certificateFile)
+    defer { lock?.close() }
+    try PrivateFiles.write(files)
   }
 
   private static func exists(_ path: String) -> Failure {
@@ -144,9 +151,8 @@ enum CertificateCommand {
     config["cacert"] = response.authority
     config["cert"] = response.certificate
     config["key"] = key
-    try PrivateFiles.write([
-      (path, "# Credentials for martletctl. Keep this file secret.\n" + config.text, 0o600)
-    ])
+    let text: String = "# Credentials for martletctl. Keep this file secret.\n" + config.text
+    try write([(path, text, 0o600)], certificateFile: path)
     let user = invocation.arguments[0]
     let expires = WallClock.text(Int(response.expires))
     guard invocation.format != .json else {
