@@ -129,6 +129,7 @@ package final class ReplicaMachine {
     )
     reads = LinearizableReads(firstNumber: seed)
     compactionPolicy = configuration.compaction.map { CompactionPolicy($0) }
+    space.prefixPolicy = .init(SpaceRules(quotaBytes: nil, compaction: configuration.compaction))
     unflushedBytesMax = (configuration.memtableBytesMax, configuration.storageBacklogBytesMax)
     status.applied = restored.applied
     if let divergence = restored.divergence {

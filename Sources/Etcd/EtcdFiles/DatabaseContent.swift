@@ -37,7 +37,7 @@ struct DatabaseContent {
     if let origin { tables.append((Array(SnapshotOrigin.key.utf8), origin.encoded)) }
     rangeCompactions = try export.metadata(RangeCompaction.metadataKey)
     for record in EtcdKey.martletRecords {
-      guard let value = try export.metadata(record.metadataKey) else { continue }
+      guard let value = try export.metadata(record.metadataKey).flatMap(record.exported) else { continue }
       tables.append((Array(record.key.utf8), value))
     }
     (metadata, state) = try StoreSummary.position(path: path) { try export.metadata($0) }
@@ -97,11 +97,14 @@ struct DatabaseContent {
 
   private func meta(newest: Int64) -> [Record] {
     func revision(_ main: Int64) -> [UInt8] { EtcdRevision(ChangeRevision(main: main, sub: 0)).key }
+    // etcd cannot compact a range. It must not serve old revisions with some of their keys missing.
+    let ranges: [RangeCompaction] = rangeCompactions.flatMap(RangeCompaction.decoded) ?? []
+    let compacted: Int64 = ranges.filter { $0.revision > 0 }.reduce(state.compacted) { max($0, $1.revision) }
     // etcd 3.4.23 continues after the newest record or the finished compaction, whichever is higher.
     // When a compaction is only scheduled, etcd would therefore begin below the compacted revision. To
     // prevent that, it is written as finished. This does no harm: etcd's next compaction removes what
     // this one left.
-    let finished = newest < state.compacted ? state.compacted : state.compactionFinished
+    let finished = newest < compacted ? compacted : state.compactionFinished
     let applied = metadata?.applied
     var records: [Record] = []
     if let confState = applied?.confState {
@@ -115,8 +118,12 @@ struct DatabaseContent {
     if let rangeCompactions {
       records.append((Array(EtcdKey.rangeCompactions.utf8), rangeCompactions))
     }
-    if state.compacted >= 0 {
-      records.append((Array(EtcdKey.scheduledCompaction.utf8), revision(state.compacted)))
+    if compacted >= 0 {
+      records.append((Array(EtcdKey.scheduledCompaction.utf8), revision(compacted)))
+    }
+    if finished < compacted, state.compacted < compacted {
+      let own: [UInt8] = index + etcdBytes(UInt64(bitPattern: state.compacted))
+      records.append((Array(EtcdKey.wholeCompaction.utf8), own))
     }
     records.append((Array(EtcdKey.term.utf8), etcdBytes(applied?.term.rawValue ?? 0)))
     return (records + tables).sorted { $0.key.lexicographicallyPrecedes($1.key) }

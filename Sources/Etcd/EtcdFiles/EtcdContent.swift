@@ -18,6 +18,7 @@ package struct EtcdContent {
   package private(set) var finishedCompaction: Int64 = -1
   /// The encoded range compactions, in a snapshot that Martlet wrote.
   private(set) var rangeCompactions: [UInt8]?
+  private var wholeCompaction: [UInt8] = []
   /// The values of `EtcdKey.martletRecords` by their keys, in a snapshot that Martlet wrote.
   private(set) var tables: [String: [UInt8]] = [:]
   /// In a snapshot for the return to etcd.
@@ -38,6 +39,16 @@ package struct EtcdContent {
   package var alarmCount: Int { alarms.count }
   /// The bucket that has the keys.
   package private(set) var keys: BoltBucket?
+
+  /// The revision up to which all keys are compacted; -1 if they never were. Martlet's own record counts only while no etcd has
+  /// used the file, which would have finished the scheduled compaction.
+  var compacted: Int64 {
+    guard finishedCompaction < scheduledCompaction, wholeCompaction.starts(with: etcdBytes(consistentIndex)),
+      let own = wholeCompaction.dropFirst(8).withUnsafeBytes(etcdNumber).map(Int64.init(bitPattern:)),
+      (finishedCompaction...scheduledCompaction).contains(own)
+    else { return max(scheduledCompaction, finishedCompaction) }
+    return own
+  }
 
   /// A higher index or term is treated as damage, because too few numbers would be left to continue
   /// from it.
@@ -162,6 +173,7 @@ package struct EtcdContent {
     case EtcdKey.confState: confState = EtcdConfState(decoding: value).state
     case SnapshotOrigin.key: origin = SnapshotOrigin(decoding: value)
     case EtcdKey.rangeCompactions: rangeCompactions = Array(value)
+    case EtcdKey.wholeCompaction: wholeCompaction = Array(value)
     case _ where EtcdKey.martletRecords.contains { $0.key == key }: tables[key] = Array(value)
     case EtcdKey.storageVersion: storageVersion = String(decoding: value, as: UTF8.self)
     default: break

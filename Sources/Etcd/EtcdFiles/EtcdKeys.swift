@@ -47,9 +47,9 @@ struct EtcdKeys {
     revisionCount = count
     // A compaction may have removed the newest revisions. etcd then continues after the compacted
     // revision.
-    state.compacted = max(content.scheduledCompaction, content.finishedCompaction)
+    state.compacted = content.compacted
     state.compactionFinished = content.finishedCompaction
-    state.current = max(newest, state.compacted, 1)
+    state.current = max(newest, state.compacted, content.scheduledCompaction, 1)
   }
 
   private func corruption(_ entry: BoltEntry, _ reason: String) -> MigrationError {

@@ -102,6 +102,7 @@ package struct EtcdLoading {
     for record in EtcdKey.martletRecords where continuesAt == nil {
       guard let value = content.tables[record.key] else { continue }
       guard record.isValid(value) else { throw .undecodable(record.subject, in: path) }
+      records.removeAll { $0.key == record.metadataKey }
       records.append((record.metadataKey, value))
       level = max(level ?? record.level, record.level)
     }

@@ -24,6 +24,9 @@ package enum EtcdKey {
   package static let storageVersion = "storageVersion"
   /// Martlet's own record, which etcd ignores; see also `martletRecords`.
   package static let rangeCompactions = "martletRangeCompactions"
+  /// Martlet's own too: the consistent index, and the revision up to which all keys are compacted, if only ranges are compacted
+  /// up to `scheduledCompaction`.
+  static let wholeCompaction = "martletWholeCompaction"
   package static let authEnabled = "authEnabled"
   package static let authRevision = "authRevision"
 }

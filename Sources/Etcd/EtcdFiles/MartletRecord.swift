@@ -13,6 +13,8 @@ struct MartletRecord: Sendable {
   /// The level that a store restored with this table begins at.
   let level: FeatureLevel
   let isValid: @Sendable ([UInt8]) -> Bool
+  /// Its value in a snapshot, given that in the store; nil for none.
+  var exported: @Sendable ([UInt8]) -> [UInt8]? = { $0 }
 }
 
 extension EtcdContent {
@@ -35,7 +37,17 @@ extension EtcdKey {
       metadataKey: LimitTable.metadataKey,
       subject: "the limits",
       level: FeatureLevel(6),
-      isValid: { LimitTable(decoding: $0) != nil }
+      isValid: { LimitTable(decoding: $0) != nil },
+      exported: { LimitTable(decoding: $0)?.atLevel8.encoded() }
+    ),
+    // It replaces the previous record, which is all that a release without level 9 reads.
+    MartletRecord(
+      key: "martletLimits9",
+      metadataKey: LimitTable.metadataKey,
+      subject: "the limits",
+      level: .teams,
+      isValid: { LimitTable(decoding: $0) != nil },
+      exported: { LimitTable(decoding: $0)?.limits.contains(where: \.isOfLevel9) == false ? nil : $0 }
     ),
     MartletRecord(
       key: "martletSettings",

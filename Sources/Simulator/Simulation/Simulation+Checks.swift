@@ -78,7 +78,12 @@ extension Simulation {
     guard up.count == 2, up[0].store.compactedRevision == up[1].store.compactedRevision,
       revision > up[0].store.compactedRevision
     else { return }
-    let hashes = try up.map { try $0.store.hashKV(revision: revision, reader: $0.reader).hash }
+    let hashes: [UInt32]
+    do {
+      hashes = try up.map { try $0.store.hashKV(revision: revision, reader: $0.reader).hash }
+    } catch StoreError.compacted where up.contains(where: { !$0.store.rangeCompactions.all.isEmpty }) {
+      return
+    }
     count(.comparedStores)
     guard hashes[0] == hashes[1] else {
       throw Violation(
@@ -138,6 +143,8 @@ extension Simulation {
     try checkRemoved()
     count(.lateStamps, oracle.origins.lateStampCount)
     count(.limitRejections, oracle.limits.rejectionCount)
+    count(.leaseRejections, oracle.limits.leaseRejectionCount)
+    count(.prefixCompactions, oracle.limits.compactionCount)
     for node in memberNodes {
       guard let member = node.member else { continue }
       guard try member.store.hashKV(revision: Revision(0), reader: member.reader) == expected else {

@@ -241,7 +241,7 @@ extension Simulation {
     let expected: Oracle.Outcome
     if range.revision > revision {
       expected = .failure(.futureRevision)
-    } else if range.revision > 0, range.revision < member.store.compactedRevision.rawValue {
+    } else if range.revision > 0, range.revision < member.oldestRevision(of: range) {
       expected = .failure(.compacted)
     } else {
       expected = .message(oracle.model.range(range, header: revision).encoded())

@@ -34,6 +34,8 @@ extension Simulation {
     case comparedOrigins
     case lateStamps
     case limitRejections
+    case leaseRejections
+    case prefixCompactions
     case unaddressed
     case repeatedBlocks
     case gracefulStops

@@ -212,6 +212,8 @@ extension Simulation {
       member.learn(urls, of: sender)
       if let index = message.senderApplied { member.progress.note(applied: index, by: sender) }
       if let peer = nodes.first(where: { $0.id == sender }) { member.notePriority(of: peer) }
+      // The other runs stay at the minimum level, as during an upgrade.
+      if hasLimits { member.machine.peer(sender, offers: .supported) }
       do throws(RaftError) {
         try member.machine.receive(message)
       } catch {

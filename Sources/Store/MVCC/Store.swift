@@ -192,6 +192,7 @@ extension Store {
   /// Enforces `table` from now on. The caller stores it under `LimitTable.metadataKey` with the next flush.
   package func setLimits(_ table: LimitTable) {
     prefixes = PrefixLedger(table, in: index, previous: prefixes) { noteSteps(1) }
+    trackRanges(of: table)
     limits.replace(with: table)
   }
 

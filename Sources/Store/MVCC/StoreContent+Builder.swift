@@ -39,12 +39,12 @@ extension StoreContent {
         throw .corrupt(path: "", reason: "the record of range compactions cannot be decoded")
       }
       self.ranges = ranges
-      if let range = ranges.last { space.track(range, history: 0) }
       let storedLimits = try storage.metadata(LimitTable.metadataKey) ?? []
       guard let limits = LimitTable(decoding: storedLimits) else {
         throw .corrupt(path: "", reason: "the record of limits cannot be decoded")
       }
       self.limits = limits
+      space.track(limits, ranges) { _ in 0 }
       let storedState = try storage.metadata(StoredState.key) ?? StoredState().encoded()
       guard let state = StoredState(decoding: storedState) else {
         throw .corrupt(path: "", reason: "the store's state record cannot be decoded")
@@ -161,7 +161,7 @@ extension StoreContent {
       insert(batch)
       batch = ChangeBatch()
       endRevision(before: .max)
-      if let range = ranges.last { space.compactRange(at: range.revision) }
+      for range in ranges { space.compact(range) }
       let prefixes = PrefixLedger(limits, in: index)
       return StoreContent(index, space, origins, state, ranges, limits, prefixes)
     }

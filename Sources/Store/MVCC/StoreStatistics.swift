@@ -13,6 +13,9 @@ package final class StoreStatistics: Sendable {
   /// Both without compression, as `SpaceLedger` counts.
   let liveSpaceGauge = Atomic<Int>(0)
   let historySpaceGauge = Atomic<Int>(0)
+  let chargedHistoryGauge = Atomic<Int>(0)
+  /// See `Store.exemptLimitedHistoryFromQuota`.
+  let exemptsLimitedHistory = Atomic<Bool>(false)
 
   private let file: any RevisionStorage
 
@@ -43,7 +46,9 @@ package final class StoreStatistics: Sendable {
   /// About how many bytes of the store's file hold the history since the last compaction. What is compacted does not
   /// count, although it is removed a little later.
   package var historySpace: Int { stored(historySpaceGauge.load(ordering: .relaxed)) }
-  /// The sum of both without compression.
+  /// The part of `historySpace` that counts towards the quota, unless all history is compacted for space.
+  package var chargedHistorySpace: Int { stored(chargedHistoryGauge.load(ordering: .relaxed)) }
+  /// The sum of `liveSpace` and `historySpace` without compression.
   package var plainSpace: Int {
     liveSpaceGauge.load(ordering: .relaxed) + historySpaceGauge.load(ordering: .relaxed)
   }

@@ -4,7 +4,7 @@ import Testing
 @testable import MartletHealth
 
 @Suite struct LimitTests {
-  @Test func aNearlyFullPrefixIsAWarning() throws {
+  @Test func aNearlyFullPrefixIsANote() throws {
     let page = #"""
       etcd_server_id{server_id="65"} 1
       martlet_limit_used{limit="prefix:a \"b\"\\x0a",resource="keys"} 9
@@ -16,12 +16,20 @@ import Testing
       """#
     let limits = try #require(HealthMetrics(Array(page.utf8))).limits
     let assessment = Assessment(ClusterView("a") { $0.limits = limits })
-    #expect(assessment.verdict == #"Degraded: prefix:a "b"\x0a uses 90 % of its limit of keys"#)
+    #expect(assessment.health == .healthy)
+    #expect(assessment.problems.map(\.summary) == [#"prefix:a "b"\x0a uses 90 % of its limit of keys"#])
     #expect(
       assessment.commands == [
         "martletctl limit list", "martletctl limit set --prefix=PREFIX --keys=20",
       ]
     )
+  }
+
+  @Test func aLimitOfAllKeysConcernsEverybody() {
+    var limits = (0..<8).map { LimitStatus(name: "prefix:\($0)", resource: "keys", used: 1, max: 1) }
+    limits.append(LimitStatus(name: "prefix:", resource: "bytes", used: 90, max: 100))
+    let assessment = Assessment(ClusterView("a") { $0.limits = limits })
+    #expect(assessment.verdict == "Degraded: prefix: uses 90 % of its limit of bytes")
   }
 
   @Test func theRemedyRaisesTheLimitAboveItsUse() {

@@ -170,7 +170,7 @@ struct LimitTests {
     let invalid: [Martletpb.Limit] = [
       .init(name: [1], keys: -2), .init(name: [1], rate: 1), .init(subject: .user, rate: 1),
       .init(subject: .user, name: [1], bytes: 1), .init(subject: .user, name: [1], rate: .max),
-      .init(subject: .init(rawValue: 2), name: [1]), .init(name: Array(repeating: 1, count: 513)),
+      .init(subject: .init(rawValue: 3), name: [1]), .init(name: Array(repeating: 1, count: 513)),
     ]
     #expect(invalid.allSatisfy { $0.problem != nil })
     #expect(Martletpb.Limit(name: [0x61, 0x0a, 0x5c, 0xff]).label == #"prefix:a\x0a\x5c\xff"#)

@@ -9,6 +9,7 @@ struct RangeCompactionTests {
 
   private func compactRange(_ harness: StoreHarness, at revision: Int64) {
     let store = harness.store
+    store.trackCompactedChanges(key: Array("m".utf8), end: Array("n".utf8))
     store.withApplyBatch {
       store.compactRange(key: Array("m".utf8), end: Array("n".utf8), at: Revision(revision))
     }
@@ -97,6 +98,20 @@ struct RangeCompactionTests {
     for _ in 0..<10 { _ = try harness.store.compactionStep(limit: 1000) }
     #expect(harness.store.statistics.compactedKeys == 94)
     #expect(try harness.next(later, bytesMax: 1 << 20).0.kvs.map(\.modRevision) == [2])
+  }
+
+  @Test func removalNeitherAwaitsNorRevokesReadsOfOtherKeys() throws {
+    let harness = try filled()
+    let other = try harness.cursor(Pb.RangeRequest(key: [97], rangeEnd: [98], revision: 2))
+    let own = try harness.cursor(Pb.RangeRequest(key: [109], rangeEnd: [110], revision: 50))
+    compactRange(harness, at: 100)
+    #expect(try harness.store.compactionStep(limit: 1000) && harness.store.isCompactionBlockedByPin)
+    #expect(harness.store.isRemoving)
+    harness.store.revokePins()
+    try harness.finishCompaction()
+    #expect(harness.store.statistics.compactedKeys == 94 && !harness.store.isRemoving)
+    #expect(try harness.next(other, bytesMax: 1 << 20).0.kvs.map(\.modRevision) == [2])
+    #expect(throws: StoreError.compacted) { try harness.next(own, bytesMax: 1 << 20) }
   }
 
   @Test func aFutureRevisionBecomesTheCurrentOne() throws {

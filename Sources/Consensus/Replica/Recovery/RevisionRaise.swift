@@ -49,6 +49,9 @@ package enum RevisionRaise {
     Revision(bytes.reversed().reduce(0) { $0 << 8 | Int64($1) })
   }
 
+  /// The only key of the range that `requests` compacts.
+  package static let markerKey: [UInt8] = [0]
+
   /// The entries that raise the revision: the compaction of a range at a future revision makes that the current one, and a
   /// compaction of all keys then ends the watches from earlier ones.
   static func requests(
@@ -56,7 +59,7 @@ package enum RevisionRaise {
     at time: Timestamp
   ) -> [(operation: ReplicatedOperation, request: [UInt8])] {
     let target: Int64 = highest.rawValue + Int64(increase(from: highest, at: time))
-    let range = Etcdserverpb.RangeRequest(key: [0], rangeEnd: [0, 0], revision: target)
+    let range = Etcdserverpb.RangeRequest(key: markerKey, rangeEnd: markerKey + [0], revision: target)
     return [
       (.rangeCompaction, range.encoded()),
       (.compaction, Etcdserverpb.CompactionRequest(revision: target).encoded()),

@@ -7,8 +7,8 @@ import MartletMVCC
 struct HistoryBudget {
   let resource: Footprint.Resource
   private let peakBytes: Int
-  private let usedBytes: Int
-  private let budgetBytes: Int
+  let usedBytes: Int
+  private(set) var budgetBytes: Int
   private let isWorthwhile: Bool
 
   /// Less history than this fraction of the limit is never worth a compaction. Otherwise a store that live pairs fill would be
@@ -28,6 +28,9 @@ struct HistoryBudget {
   func isExceeded(atLeader isLeader: Bool) -> Bool {
     isWorthwhile && usedBytes > (isLeader ? budgetBytes : budgetBytes + budgetBytes / 2)
   }
+
+  /// Lowers the budget to half of its present use.
+  mutating func halveUse() { budgetBytes = usedBytes / 2 }
 
   var isHalfUsed: Bool { isWorthwhile && usedBytes > budgetBytes / 2 }
 

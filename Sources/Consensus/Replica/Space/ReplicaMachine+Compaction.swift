@@ -6,18 +6,20 @@ import MartletRaft
 
 // Proposes automatic compactions, applies compactions, and responds to them.
 extension ReplicaMachine {
-  /// Proposes the compaction that `CompactionPolicy` asks for, and reports when it is applied. Called in every turn.
+  /// Proposes the compaction that `PrefixCompactionPolicy` or `CompactionPolicy` asks for, and reports when it is applied. Called in every turn.
   func compactIfDue(into output: inout ReplicaOutput) {
     updateSpaceRules()
     updateAccount()
-    guard compactionPolicy != nil else { return }
+    let sharesHistory: Bool = space.store.limitedHistory.file > 0 && tables.featureLevel >= .teams
+    if sharesHistory { store.exemptLimitedHistoryFromQuota() }
+    guard compactionPolicy != nil || sharesHistory else { return }
     // The flags of a learner or a read replica must not cost the voters their history.
     guard raft.role == .leader || members[configuration.memberID]?.isLearner == false else {
       return
     }
     var seen = CompactionPolicy.Observation(now: now, newest: store.currentRevision)
     seen.compacted = store.compactedRevision
-    seen.isRemoving = store.finishedCompaction < seen.compacted
+    seen.isRemoving = store.isRemoving
     seen.store = space.store
     seen.memoryBytesMax = space.indexBytesMax
     seen.isNearCeiling = space.memory.isNearCeiling
@@ -26,9 +28,23 @@ extension ReplicaMachine {
     seen.isLeader = raft.role == .leader
     seen.awaitsFlush = mustWaitToApply
     output.autoCompaction = compactionPolicy?.takeCompletion(seen)
+    if sharesHistory, compactPrefixIfDue(seen), case .space = compactionPolicy?.mode { return }
     if let target = compactionPolicy?.target(seen, revisionKeeping: store.revision(keeping:of:)) {
       propose(.compaction, Etcdserverpb.CompactionRequest(revision: target.rawValue).encoded())
     }
+  }
+
+  /// Returns whether a prefix is making room.
+  private func compactPrefixIfDue(_ seen: CompactionPolicy.Observation) -> Bool {
+    let decision: PrefixCompactionPolicy.Decision = space.prefixPolicy.decide(seen, store)
+    guard case .compact(let prefix, let revision) = decision else { return decision == .wait }
+    let request = Etcdserverpb.RangeRequest(
+      key: prefix,
+      rangeEnd: RangeEnd.ofPrefix(prefix),
+      revision: revision.rawValue
+    )
+    propose(.rangeCompaction, request.encoded())
+    return true
   }
 
   func applyCompaction(_ request: InternalRequest, header: ResponseHeader) {

@@ -22,7 +22,7 @@ extension ReplicaMachine {
     if case .space = compactionPolicy?.mode { seen.compactsForSpace = true }
     seen.canCompact = store.compactedRevision < store.currentRevision
     seen.isRemoving =
-      store.finishedCompaction < store.compactedRevision && !space.hasRemovalFailed
+      store.isRemoving && !space.hasRemovalFailed
       && !flushes.isStoreFull
     seen.peerBytesMax = peerBytesMax
     space.memory.update(seen, allowance)
@@ -114,6 +114,7 @@ struct SpaceState {
   var hasRemovalFailed: Bool = false
   /// The size of the entries that the leader has sent since the last turn.
   var receivedBytes: Int = 0
+  var prefixPolicy = PrefixCompactionPolicy(SpaceRules(quotaBytes: nil, compaction: nil))
   var peers: [MemberID: MemoryAllowance] = [:]
   var memoryChanged: ((MemoryAccount, _ hasGrown: Bool) -> Void)?
 }

@@ -60,6 +60,7 @@ extension ReplicaMachine {
   private func adopt(_ rules: SpaceRules) {
     spaceRulesVersion = tables.settings.version
     unflushedBytesMax = rules.unflushedBytesMax(configuration)
+    space.prefixPolicy = PrefixCompactionPolicy(rules)
     // A new policy has no samples, and waits for a whole period.
     guard rules.compaction != compactionPolicy?.mode else { return }
     compactionPolicy = rules.compaction.map { CompactionPolicy($0) }

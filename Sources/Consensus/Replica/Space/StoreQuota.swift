@@ -42,7 +42,7 @@ package final class StoreQuota: Sendable {
 
   /// The bytes that count towards the quota.
   package var bytesUsed: Int {
-    let history = countsHistory.load(ordering: .relaxed) ? store.statistics.historySpace : 0
+    let history = countsHistory.load(ordering: .relaxed) ? store.statistics.chargedHistorySpace : 0
     // The first sum is an estimate, and the second includes revisions that are being removed.
     return min(
       store.statistics.liveSpace + history + leaseBytes.load(ordering: .relaxed),

@@ -35,7 +35,7 @@ final class V2History: Sendable {
 
   /// The last compaction of the v2 keys, if the store accounts for their history.
   private var lastCompaction: RangeCompaction? {
-    member.store.rangeCompactions.all.last.flatMap { $0.key == key && $0.end == end ? $0 : nil }
+    member.store.rangeCompactions.all.last { $0.key == key && $0.end == end }
   }
 
   /// Nil while the history is within its limit. Before the first compaction, the history of all keys counts.
@@ -54,8 +54,7 @@ final class V2History: Sendable {
   /// See `V2Host.resumptionIndex`.
   func resumptionIndex(from first: Int64) -> Int64? {
     let compacted = member.store.compactedRevision
-    // Another range is compacted only after a restore, which may have reverted any key.
-    let oldest: Int64 = member.store.rangeCompactions.all.map(\.revision).max() ?? 0
+    let oldest: Int64 = member.store.rangeCompactions.all.filter(concernsV2).map(\.revision).max() ?? 0
     guard first < compacted.rawValue, first >= oldest else { return nil }
     let known = lastChange.withLock { $0?.compacted == compacted ? $0?.change : nil }
     guard let change = known ?? member.store.lastTrackedChange(before: compacted) else {
@@ -63,6 +62,12 @@ final class V2History: Sendable {
     }
     lastChange.withLock { $0 = (compacted, change) }
     return change.rawValue < first ? compacted.rawValue : nil
+  }
+
+  /// A restore may have reverted any key. Other ranges are limited prefixes.
+  private func concernsV2(_ range: RangeCompaction) -> Bool {
+    range.key == RevisionRaise.markerKey
+      || (range.key.lexicographicallyPrecedes(end) && key.lexicographicallyPrecedes(range.end))
   }
 
   /// Compacts if the history exceeds its limit. After a failure, the next write tries again.

@@ -96,6 +96,7 @@ package final class Limiter: Sendable {
     var use = Martletpb.LimitUse(limit: prefix.limit)
     use.bytes = Int64(prefix.used.bytes)
     use.keys = Int64(prefix.used.keys)
+    use.historyBytes = Int64(prefix.historyBytes)
     return Usage(
       use,
       rejections: [.bytes: Int64(prefix.rejections.bytes), .keys: Int64(prefix.rejections.keys)]

@@ -1,5 +1,6 @@
 import MartletBase
 import MartletLease
+import MartletMVCC
 import MartletProto
 import MartletReplica
 
@@ -21,6 +22,8 @@ struct Model: Hashable {
   private(set) var history: [KeyHistory] = []
   private(set) var current: Int64 = 1
   private(set) var compacted: Int64 = -1
+  /// The compactions of single ranges, in the form of their entries.
+  private var rangeCompactions: [Etcdserverpb.RangeRequest] = []
   /// The leases by ID, each with its granted time, the entry that granted it, and the time left at the last
   /// checkpoint.
   private(set) var leases: [Int64: StoredLease] = [:]
@@ -146,6 +149,18 @@ extension Model {
     return Etcdserverpb.CompactionResponse(header: Etcdserverpb.ResponseHeader(revision: current))
   }
 
+  mutating func compactRange(_ request: Etcdserverpb.RangeRequest) {
+    rangeCompactions.append(request)
+  }
+
+  /// The oldest revision at which all keys of a range can be read.
+  func compacted(_ key: [UInt8], _ end: [UInt8]) -> Int64 {
+    rangeCompactions.filter {
+      Self.range($0.key, $0.rangeEnd, contains: key) || Self.range(key, end, contains: $0.key)
+    }
+    .reduce(compacted) { max($0, $1.revision) }
+  }
+
   mutating func apply(
     _ request: Etcdserverpb.TxnRequest
   ) throws(RequestError) -> Etcdserverpb.TxnResponse {
@@ -158,7 +173,7 @@ extension Model {
     for operation in branch where keepsHistory {
       guard case .requestRange(let range) = operation.request else { continue }
       if range.revision > current { throw .futureRevision }
-      if range.revision != 0, range.revision < compacted { throw .compacted }
+      if range.revision != 0, range.revision < compacted(range.key, range.rangeEnd) { throw .compacted }
     }
     var response = Etcdserverpb.TxnResponse()
     response.succeeded = succeeded
@@ -223,6 +238,7 @@ extension Model {
 
   mutating func apply(
     _ request: Etcdserverpb.LeaseGrantRequest,
+    to owner: UserKey = .none,
     at index: UInt64
   ) throws(RequestError) -> Etcdserverpb.LeaseGrantResponse {
     if request.ttl > 9_000_000_000 { throw .leaseTimeToLiveTooLarge }
@@ -230,7 +246,8 @@ extension Model {
     leases[request.id] = StoredLease(
       id: LeaseID(request.id),
       grantedSeconds: request.ttl,
-      grantedAt: LogIndex(index)
+      grantedAt: LogIndex(index),
+      owner: owner
     )
     return Etcdserverpb.LeaseGrantResponse(header: header, id: request.id, ttl: request.ttl)
   }

@@ -150,6 +150,7 @@ final class Oracle {
       }
       let before = model.current
       try apply(request, at: index)
+      if let range = Self.rangeCompaction(in: bytes) { try compact(range) }
       for main in before..<model.current { noteEvents(of: main + 1) }
       origins.note(request, stamp: entry.stamp, through: model.current)
       try checkFence()
@@ -164,6 +165,33 @@ final class Oracle {
         .equalState,
         "revision \(store.currentRevision) at \(index), not \(model.current)"
       )
+    }
+  }
+
+  /// `InternalRaftRequest` has no field for this operation.
+  private static func rangeCompaction(in entry: SharedBytes) -> Etcdserverpb.RangeRequest? {
+    entry.withUnsafeBytes { bytes in
+      var scanner = WireScanner(bytes)
+      while let field = try? scanner.next() {
+        guard field.number == ReplicatedOperation.rangeCompaction.rawValue,
+          case .content(let request) = field.value
+        else { continue }
+        return try? Etcdserverpb.RangeRequest(decoding: request)
+      }
+      return nil
+    }
+  }
+
+  /// A proposal may be applied after its limit was removed, so only the level and the revision are checked.
+  private func compact(_ range: Etcdserverpb.RangeRequest) throws(Violation) {
+    guard limits.level >= .teams, range.revision <= model.current else {
+      throw Violation(.committedEntry, "a prefix is compacted at \(range.revision), level \(limits.level)")
+    }
+    guard corrupt.isEmpty else { return }
+    model.compactRange(range)
+    limits.noteCompaction()
+    store.withApplyBatch {
+      store.compactRange(key: range.key, end: range.rangeEnd, at: Revision(range.revision))
     }
   }
 
@@ -205,6 +233,9 @@ final class Oracle {
     let outcome: Outcome
     if let maintenance = request.leaseMaintenance {
       return try apply(maintenance)
+    } else if let level = request.featureLevel?.level {
+      limits.level = max(limits.level, FeatureLevel(level))
+      return
     } else if let alarm = request.alarm {
       return apply(alarm)
     } else if let setting = request.setSetting {
@@ -240,7 +271,9 @@ final class Oracle {
         try store.compact(view, header: Self.header, reply: &reply)
       }
     } else if let limit = request.setLimit?.limit {
-      outcome = .message(limits.apply(limit, revision: model.current).encoded())
+      outcome = Self.outcome { () throws(RequestError) in
+        try limits.apply(limit, revision: model.current).encoded()
+      }
       store.withApplyBatch { store.setLimits(limits.table) }
     } else if let outcomeOfLease = applyLease(request, at: index) {
       outcome = outcomeOfLease
@@ -289,16 +322,13 @@ final class Oracle {
     at index: UInt64
   ) -> Outcome? {
     if let grant = request.leaseGrant {
-      _ = try? leases.grant(
-        LeaseID(grant.id),
-        seconds: grant.ttl,
-        at: LogIndex(index),
-        now: 0
-      )
       let outcome = Self.outcome { () throws(RequestError) in
-        try model.apply(grant, at: index).encoded()
+        let user = [UInt8]((request.header?.username ?? "").utf8)
+        let owner: UserKey = try limits.admitLease(of: user, in: model)
+        return try model.apply(grant, to: owner, at: index).encoded()
       }
       if case .message = outcome {
+        _ = try? leases.grant(LeaseID(grant.id), seconds: grant.ttl, at: LogIndex(index), now: 0)
         promises[grant.id] = nil
         promise(grant.id, seconds: grant.ttl, from: now)
       }

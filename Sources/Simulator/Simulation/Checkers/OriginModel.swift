@@ -67,9 +67,19 @@ extension SimulatedMember {
     let compacted = store.compactedRevision.rawValue
     for time in [time, Timestamp(milliseconds: time.milliseconds - 1)] {
       let expected = model.revision(at: time, current: current, compacted: compacted)
-      guard try store.revision(at: time).revision == expected else {
+      let found: Revision? = try store.revision(at: time).revision
+      guard found == expected || isCompactedAway(after: expected, through: found) else {
         throw Violation(.origin, "\(node.name) finds a wrong revision for \(time)")
       }
+    }
+  }
+
+  /// Whether compactions of ranges have removed all changes of these revisions, so that the store cannot tell them apart.
+  private func isCompactedAway(after first: Revision?, through last: Revision?) -> Bool {
+    guard let first, let last, first < last, !store.rangeCompactions.all.isEmpty else { return false }
+    return !simulation.oracle.events.contains { event in
+      event.main > first.rawValue && event.main <= last.rawValue
+        && event.key.withUnsafeBytes { store.hasChange(of: $0, at: Revision(event.main)) }
     }
   }
 }

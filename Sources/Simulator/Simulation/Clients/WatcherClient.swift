@@ -208,7 +208,7 @@ final class WatcherClient {
     guard compacted > 0 else {
       throw Violation(.watchLoss, "\(self) is cancelled: \(response.cancelReason)")
     }
-    guard compacted > next, compacted <= simulation.oracle.model.compacted else {
+    guard compacted > next, compacted <= simulation.oracle.model.compacted(key, rangeEnd) else {
       throw Violation(.watchLoss, "\(self), at \(next), is cancelled as of \(compacted)")
     }
     seek(compacted)

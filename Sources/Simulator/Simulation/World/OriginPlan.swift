@@ -16,9 +16,15 @@ struct OriginPlan {
   private static let jumpNanoseconds: UInt64 = 3_000_000_000
   static let offsetMillisecondsMax = 2000
 
+  /// Two of the three users share a role.
+  static let team: (role: AuthName, users: [AuthName]) =
+    (AuthName("team".utf8), [AuthName("alice".utf8), AuthName("bob".utf8)])
+
   private let seed: UInt64
   /// Authentication is enabled for half of the seeds.
   private var auth = AuthState()
+
+  var hasUsers: Bool { auth.isEnabled }
 
   /// Runs with a bug that needs no times have no plan.
   init?(seed: UInt64, broken: InjectedBug?) throws {
@@ -29,6 +35,8 @@ struct OriginPlan {
       try auth.addUser(AuthName(name.utf8), passwordHash: [], hasNoPassword: true)
       try auth.grantRole(AuthState.root, to: AuthName(name.utf8))
     }
+    try auth.addRole(Self.team.role)
+    for name in Self.team.users { try auth.grantRole(Self.team.role, to: name) }
     try auth.enable()
   }
 

@@ -24,6 +24,8 @@ package struct PrefixAmount: Equatable, Sendable {
 package struct PrefixUse: Equatable, Sendable {
   package var limit: Martletpb.Limit
   package var used = PrefixAmount()
+  /// The approximate space of its history in the file; 0 without a limit of bytes. Only `Store.prefixUses` sets it.
+  package var historyBytes: Int = 0
   /// The writes of this member's clients that each of the two values has rejected. Not replicated.
   package var rejections = PrefixAmount()
 }

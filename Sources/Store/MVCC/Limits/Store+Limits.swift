@@ -1,3 +1,4 @@
+import MartletBase
 import MartletProto
 import Synchronization
 
@@ -36,7 +37,14 @@ extension Store {
   package func prefixUses() -> [PrefixUse] {
     lock.lockForReading()
     defer { lock.unlock() }
-    return prefixes?.uses ?? []
+    return (prefixes?.uses ?? []).map { use in
+      var use: PrefixUse = use
+      let range = RangeLedgers.Range(key: use.limit.name, end: RangeEnd.ofPrefix(use.limit.name))
+      if use.limit.bytes > 0, let ledger = space.ranges?[range] {
+        use.historyBytes = stored(ledger.history).file
+      }
+      return use
+    }
   }
 
   func checkLimits(

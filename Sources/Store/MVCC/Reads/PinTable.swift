@@ -9,6 +9,8 @@ final class PinTable: Sendable {
     var revision: Int64
     /// The table's epoch when the read was checked against the range compactions.
     var epoch = Int.max
+    /// The keys that are read, in the form of a request; nil if they are not known.
+    var keys: (key: [UInt8], rangeEnd: [UInt8])?
     var isRevocable = false
     var isRevoked = false
     /// Whether a run of tombstones holds the pin.
@@ -17,6 +19,15 @@ final class PinTable: Sendable {
     var useCount: Int = 0
 
     var isHeld: Bool { !isRevoked || useCount > 0 }
+
+    /// Whether the read may need a revision that the compaction of `range` removes, in a table that is at the epoch `current`.
+    func delays(_ range: RangeCompaction, at current: Int) -> Bool {
+      guard epoch < current, revision < range.revision else { return false }
+      guard let (key, rangeEnd) = keys else { return true }
+      return key.withUnsafeBytes { key in
+        rangeEnd.withUnsafeBytes { range.overlaps(KeySpan(key: key, rangeEnd: $0)) }
+      }
+    }
 
     static let free = Slot(revision: .max)
   }
@@ -86,6 +97,10 @@ final class PinTable: Sendable {
     state.withLock { $0.slots[slot].useCount -= 1 }
   }
 
+  fileprivate func narrow(_ slot: Int, to key: [UInt8], _ rangeEnd: [UInt8]) {
+    state.withLock { $0.slots[slot].keys = (key, rangeEnd) }
+  }
+
   func isRevoked(_ slot: Int) -> Bool {
     state.withLock { $0.slots[slot].isRevoked }
   }
@@ -100,17 +115,17 @@ final class PinTable: Sendable {
     state.withLock { $0.epoch += 1 }
   }
 
-  /// Whether a pin from before the last range compaction is still held.
-  var hasEarlierEpoch: Bool {
+  /// Whether a pin that is held keeps the revisions of a range compaction from being removed.
+  func delays(_ range: RangeCompaction) -> Bool {
     state.withLock { state in
       let epoch = state.epoch
-      return state.slots.contains { $0.isHeld && $0.epoch < epoch }
+      return state.slots.contains { $0.isHeld && $0.delays(range, at: epoch) }
     }
   }
 
-  /// Revokes the revocable pins from before the last range compaction.
-  func revokeEarlierEpochs() {
-    state.withLock { state in state.revoke { [epoch = state.epoch] in $0.epoch < epoch } }
+  /// Revokes those of them that are revocable.
+  func revoke(delaying range: RangeCompaction) {
+    state.withLock { state in state.revoke { [epoch = state.epoch] in $0.delays(range, at: epoch) } }
   }
 
   /// The oldest pinned revision; the largest number when none is.
@@ -137,6 +152,9 @@ final class RevisionPin: Sendable {
   }
 
   var isRevoked: Bool { pins.isRevoked(slot) }
+
+  /// Declares that only these keys are read, so that the compactions of other ranges neither wait for the pin nor revoke it.
+  func narrow(to key: [UInt8], _ rangeEnd: [UInt8]) { pins.narrow(slot, to: key, rangeEnd) }
 
   /// See `PinTable.beginUse`.
   func beginUse() -> Bool { pins.beginUse(slot) }

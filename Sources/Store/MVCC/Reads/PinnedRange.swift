@@ -71,6 +71,7 @@ final class PinnedRange {
     countOnly = request.countOnly
     selection = PairSelection(request)
     field = 2
+    pinned.narrow(to: key, rangeEnd)
   }
 
   /// All pairs of a range, as the field `field` of a response.
@@ -88,6 +89,7 @@ final class PinnedRange {
     keysOnly = false
     countOnly = false
     selection = nil
+    pinned.narrow(to: self.key, self.rangeEnd)
   }
 
   /// Releases the revision. Nothing can be read afterwards.

@@ -33,6 +33,11 @@ final class PinnedRevision {
     self.pin = pin
   }
 
+  /// See `RevisionPin.narrow`. No other read may share the pin.
+  func narrow(to key: [UInt8], _ rangeEnd: [UInt8]) {
+    pin?.narrow(to: key, rangeEnd)
+  }
+
   /// Releases the revision. Nothing can be read afterwards.
   func close() {
     pin = nil

@@ -3,8 +3,8 @@ package import MartletBase
 /// Remembers how recent the changes were that compactions have removed from one key range. It is not stored, so
 /// everything before the compacted revision of an opened or installed store counts as changed.
 struct CompactedChanges: Sendable {
-  fileprivate let key: [UInt8]
-  fileprivate let end: [UInt8]
+  let key: [UInt8]
+  let end: [UInt8]
   /// No change in the range that the index has forgotten is newer than this.
   fileprivate var revision: Int64
 

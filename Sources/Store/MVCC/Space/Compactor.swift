@@ -18,7 +18,7 @@ package struct CompactionLimits: Sendable {
 /// Removes the revisions that compactions have made unreachable, in short steps: first from the index, which it then packs, and
 /// then from the file.
 ///
-/// Only the flush thread uses it, except for `finished`.
+/// Only the flush thread uses it, unless stated otherwise.
 final class Compactor {
   private enum Phase {
     case idle
@@ -54,6 +54,9 @@ final class Compactor {
   private var work = Work(generation: 0)
   /// Changed with the store's lock held. Only an install lowers it.
   private let finishedRevision: Atomic<Int64>
+  /// Counts the range compactions that were applied, and those of them whose revisions are known to be removed.
+  private let appliedRanges = Atomic<Int>(0)
+  private let removedRanges = Atomic<Int>(0)
 
   init(finished: Int64, memory: MemoryPlan) {
     limits = CompactionLimits(memory: memory)
@@ -66,6 +69,15 @@ final class Compactor {
   /// Adopts the state of an installed snapshot. The store's lock must be held.
   func noteInstall(finished: Int64) {
     finishedRevision.store(finished, ordering: .releasing)
+    removedRanges.store(appliedRanges.load(ordering: .relaxed), ordering: .relaxed)
+  }
+
+  /// Apply thread, after the range was added to the store's.
+  func noteRangeCompaction() { appliedRanges.add(1, ordering: .releasing) }
+
+  /// Any thread.
+  var isRemovingRanges: Bool {
+    removedRanges.load(ordering: .relaxed) < appliedRanges.load(ordering: .relaxed)
   }
 
   fileprivate var isWaiting: Bool { work.isWaiting }
@@ -85,10 +97,10 @@ final class Compactor {
     return work.isWaiting && !work.isDraining
   }
 
-  fileprivate func revokeBlockingPins(_ pins: PinTable) {
+  fileprivate func revokeBlockingPins(of store: Store) {
     // Only a range compaction waits before it begins.
-    if case .idle = work.phase { return pins.revokeEarlierEpochs() }
-    pins.revoke(before: work.target)
+    guard case .idle = work.phase else { return store.pins.revoke(before: work.target) }
+    if let pending = pendingRange(of: store) { store.pins.revoke(delaying: pending) }
   }
 
   fileprivate func step(_ store: Store, limit: Int, quotaBytes: Int?) throws(StorageError) -> Bool {
@@ -137,7 +149,7 @@ final class Compactor {
     }
     store.lock.lockForReading()
     let pending: RangeCompaction? = pendingRange(of: store)
-    let hasEarlierReads: Bool = store.pins.hasEarlierEpoch
+    let hasEarlierReads: Bool = pending.map(store.pins.delays) ?? false
     store.lock.unlock()
     guard let pending else { return false }
     work.isWaiting = hasEarlierReads
@@ -169,9 +181,12 @@ final class Compactor {
   /// A range compaction whose revisions may not all have been removed yet.
   private func pendingRange(of store: Store) -> RangeCompaction? {
     let removed: Int64 = max(finished, 0)
-    return store.rangeCompactions.all.first {
+    let applied: Int = appliedRanges.load(ordering: .acquiring)
+    let pending: RangeCompaction? = store.rangeCompactions.all.first {
       $0.revision > removed && !work.finishedRanges.contains($0)
     }
+    if pending == nil { removedRanges.store(applied, ordering: .relaxed) }
+    return pending
   }
 
   private func compactRange(
@@ -259,6 +274,11 @@ extension Store {
   /// Everything that compactions up to this revision made unreachable has been removed. Any thread.
   package var finishedCompaction: Revision { Revision(compactor.finished) }
 
+  /// Whether the revisions of a compaction, also of a range, are still being removed. Any thread.
+  package var isRemoving: Bool {
+    finishedCompaction < compactedRevision || compactor.isRemovingRanges
+  }
+
   /// Tests and the simulator lower them before the first compaction.
   package var compactionLimits: CompactionLimits {
     get { compactor.limits }
@@ -285,6 +305,6 @@ extension Store {
 
   /// Makes the compaction stop waiting for responses that clients are reading. These fail with `.compacted` at their next step.
   package func revokePins() {
-    compactor.revokeBlockingPins(pins)
+    compactor.revokeBlockingPins(of: self)
   }
 }

@@ -26,12 +26,12 @@ package struct Footprint: Equatable, Sendable {
   package subscript(resource: Resource) -> Int { resource == .file ? file : memory }
 
   @inline(__always)
-  static func + (left: Self, right: Self) -> Self {
+  package static func + (left: Self, right: Self) -> Self {
     Self(file: left.file + right.file, memory: left.memory + right.memory)
   }
 
   @inline(__always)
-  static func - (left: Self, right: Self) -> Self {
+  package static func - (left: Self, right: Self) -> Self {
     Self(file: left.file - right.file, memory: left.memory - right.memory)
   }
 
@@ -41,7 +41,7 @@ package struct Footprint: Equatable, Sendable {
   static func -= (left: inout Self, right: Self) { left = left - right }
 
   /// The smaller amount of each resource.
-  func limited(to other: Self) -> Self {
+  package func limited(to other: Self) -> Self {
     Self(file: min(file, other.file), memory: min(memory, other.memory))
   }
 

@@ -38,7 +38,7 @@ package struct RangeCompaction: Equatable, Sendable {
   }
 
   /// Returns nil when the bytes are malformed.
-  static func decoded(_ bytes: [UInt8]) -> [RangeCompaction]? {
+  package static func decoded(_ bytes: [UInt8]) -> [RangeCompaction]? {
     try? bytes.withUnsafeBytes { bytes -> [RangeCompaction] in
       var scanner = WireScanner(bytes)
       var ranges: [RangeCompaction] = []
@@ -70,7 +70,7 @@ package final class RangeCompactions: Sendable {
   /// The range that was compacted most recently is the last one.
   package var all: [RangeCompaction] { ranges.withLock { $0 } }
 
-  /// The approximate size in bytes of the uncompacted history of the last range.
+  /// The approximate size in bytes of the uncompacted history of the range of `Store.trackCompactedChanges`.
   package var historySpace: Int { historyGauge.load(ordering: .relaxed) }
 
   /// The oldest revision at which the range compactions let all keys of `span` be read.

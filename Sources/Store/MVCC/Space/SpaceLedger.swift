@@ -13,12 +13,13 @@ final class SpaceLedger {
     var live = Footprint()
     /// All changes since the ledger began.
     var written = Footprint()
-    /// The part of `written` that was history of `range`.
-    var disposable = Footprint()
     /// The space of all tombstones since the ledger began.
     var tombstoneBytes: Int = 0
     /// The memory of the keys that this revision deleted. Only a later compaction removes them.
     var lingeringBytes: Int = 0
+
+    /// All history since the ledger began. It never falls from one mark to the next.
+    var history: Footprint { written - live }
   }
 
   /// The most marks that are kept. When there are more, every other one goes.
@@ -43,8 +44,8 @@ final class SpaceLedger {
   /// The revision of the newest put.
   private(set) var lastPut: Int64 = 0
 
-  /// The range whose history can be compacted separately.
-  private var range: RangeCompaction?
+  /// Nil while no range is accounted for separately, and in the ledger of a range.
+  private(set) var ranges: RangeLedgers?
 
   var live: Footprint { newest.live }
 
@@ -54,6 +55,14 @@ final class SpaceLedger {
   /// Everything that can still be read, if the compacted revision's pairs and all later changes can.
   var kept: Footprint { compacted.live + newest.written - compacted.written }
 
+  /// The part of `kept` that is not live.
+  var history: Footprint { newest.history - compacted.history }
+
+  /// See `StoreAccount.surplus`.
+  var surplus: Footprint {
+    (kept - peak - Footprint(file: deferredBytes)).raised(to: Footprint())
+  }
+
   /// Adds a put whose encoded pair has `pairBytes` bytes, and which made the space of the live pairs grow by `liveGrowth`.
   @inline(__always)
   func addPut(of key: UnsafeRawBufferPointer, at revision: Int64, pairBytes: Int, liveGrowth: Int) {
@@ -62,12 +71,12 @@ final class SpaceLedger {
     let memory: Int = isCreation ? Footprint.memory(ofKey: key.count) : Footprint.updateMemoryBytes
     add(
       Footprint(file: space, memory: memory),
-      of: key,
       at: revision,
       liveGrowth: Footprint(file: liveGrowth, memory: isCreation ? memory : 0)
     )
     deferredBytes = max(0, deferredBytes - space)
     lastPut = revision
+    if ranges != nil { addPutToRanges(key, revision, pairBytes, liveGrowth) }
   }
 
   /// Like `addPut`, for a deletion. `liveGrowth` is 0 if the deleted pair was compacted before the store was opened.
@@ -82,26 +91,20 @@ final class SpaceLedger {
     let memory: Int = liveGrowth < 0 ? Footprint.memory(ofKey: key.count) : 0
     add(
       Footprint(file: space),
-      of: key,
       at: revision,
       liveGrowth: Footprint(file: liveGrowth, memory: -memory)
     )
     newest.tombstoneBytes += space
     newest.lingeringBytes += memory
     deferredBytes += space
+    if ranges != nil { addTombstoneToRanges(key, revision, pairBytes, liveGrowth) }
   }
 
   @inline(__always)
-  private func add(
-    _ change: Footprint,
-    of key: UnsafeRawBufferPointer,
-    at revision: Int64,
-    liveGrowth: Footprint
-  ) {
+  private func add(_ change: Footprint, at revision: Int64, liveGrowth: Footprint) {
     if revision != newest.revision { begin(revision) }
     newest.written += change
     newest.live += liveGrowth
-    if range?.contains(key) == true { newest.disposable += change - liveGrowth }
   }
 
   /// Closes the newest revision.
@@ -131,13 +134,24 @@ final class SpaceLedger {
 
   /// Notes a compaction.
   func compact(at revision: Int64) {
-    let last: Mark? =
-      revision >= newest.revision ? newest : marks.last { $0.revision <= revision }
-    compacted = last ?? compacted
+    compacted = mark(notAfter: revision)
     marks.removeAll { $0.revision <= revision }
     reviewMarks()
     earlierPeak = marks.reduce(compacted.live) { $0.raised(to: $1.live) }
     deferredBytes = min(deferredBytes, newest.tombstoneBytes - compacted.tombstoneBytes)
+    ranges?.compact(at: revision)
+  }
+
+  /// The newest known state up to `revision`; the compacted one if there is none.
+  private func mark(notAfter revision: Int64) -> Mark {
+    if revision >= newest.revision { return newest }
+    var low: Int = 0
+    var high: Int = marks.count
+    while low < high {
+      let middle: Int = (low + high) / 2
+      if marks[middle].revision <= revision { low = middle + 1 } else { high = middle }
+    }
+    return low > 0 ? marks[low - 1] : compacted
   }
 
   /// The oldest marked revision at which a compaction would leave at most `bytes` in the file; nil when none would.
@@ -162,48 +176,94 @@ final class SpaceLedger {
   private func kept(after mark: Mark) -> Footprint { mark.live + newest.written - mark.written }
 }
 
-// The history of the range that was compacted last.
+// The ranges whose history can be compacted separately.
 extension SpaceLedger {
-  /// The space that a compaction of the range at the newest revision would free.
-  var rangeHistory: Int { newest.disposable.file - compacted.disposable.file }
-
-  /// Starts the accounting for a range whose existing history is estimated at `history` bytes of space, spread evenly over time.
-  func track(_ range: RangeCompaction, history: Int) {
-    self.range = range
-    let all: Footprint = (kept - live).raised(to: Footprint())
-    newest.disposable = all.scaled(by: min(1, Double(history) / Double(max(1, all.file))))
-    newest.disposable.file = min(history, all.file)
-    compacted.disposable = Footprint()
-    let written = Double(max(1, newest.written.file - compacted.written.file))
-    for place in marks.indices {
-      let share: Double = Double(marks[place].written.file - compacted.written.file) / written
-      marks[place].disposable = newest.disposable.scaled(by: share)
+  /// Accounts for the prefixes that `table` limits, and for the ranges of `compactions`. For a new range, `estimate` returns the
+  /// space of its existing history.
+  func track(
+    _ table: LimitTable,
+    _ compactions: [RangeCompaction],
+    estimate: (RangeLedgers.Range) -> Int
+  ) {
+    ranges = RangeLedgers(table, compactions, previous: ranges) { range in
+      history.file > 0 ? part(withHistory: estimate(range)) : SpaceLedger()
     }
   }
 
-  /// Removes the range's history up to `revision` from all sums, as if it had never been written.
-  func compactRange(at revision: Int64) {
-    let last: Mark =
-      revision >= newest.revision ? newest : marks.last { $0.revision <= revision } ?? compacted
-    let freed: Footprint = last.disposable - compacted.disposable
-    guard freed.file > 0 else { return }
-    newest.written -= freed
-    newest.disposable -= freed
-    var remaining: [Mark] = []
-    for var mark in marks {
-      let share: Footprint = freed.limited(to: mark.disposable - compacted.disposable)
-      mark.written -= share
-      mark.disposable -= share
-      // Marks that have moved close together would otherwise accumulate.
-      let distance: Int = mark.written.file - (remaining.last ?? compacted).written.file
-      if distance >= stepBytes / 2 { remaining.append(mark) }
+  /// The ledger of a range that has `bytes` of the history, spread like all of it.
+  private func part(withHistory bytes: Int) -> SpaceLedger {
+    let part = SpaceLedger()
+    guard bytes > 0 else { return part }
+    let share: Double = min(1, Double(bytes) / Double(history.file))
+    for mark in marks {
+      let written: Footprint = (mark.history - compacted.history).scaled(by: share)
+      if written.file >= (part.marks.last?.written.file ?? 0) + part.stepBytes {
+        part.marks.append(Mark(revision: mark.revision, written: written))
+      }
     }
-    marks = remaining
+    part.newest = Mark(revision: newest.revision, written: history.scaled(by: share))
+    part.newest.written.file = min(bytes, history.file)
+    part.lastPut = lastPut
+    part.reviewMarks()
+    return part
+  }
+
+  @inline(never)
+  private func addPutToRanges(
+    _ key: UnsafeRawBufferPointer,
+    _ revision: Int64,
+    _ pairBytes: Int,
+    _ liveGrowth: Int
+  ) {
+    ranges?.note(changeOf: key) {
+      $0.addPut(of: key, at: revision, pairBytes: pairBytes, liveGrowth: liveGrowth)
+    }
+  }
+
+  @inline(never)
+  private func addTombstoneToRanges(
+    _ key: UnsafeRawBufferPointer,
+    _ revision: Int64,
+    _ pairBytes: Int,
+    _ liveGrowth: Int
+  ) {
+    ranges?.note(changeOf: key) {
+      $0.addTombstone(of: key, at: revision, pairBytes: pairBytes, liveGrowth: liveGrowth)
+    }
+  }
+
+  /// Notes the compaction of a tracked range.
+  func compact(_ range: RangeCompaction) {
+    ranges?.compact(range.range, at: range.revision, within: self)
+  }
+
+  /// Removes the history that `part` has up to `revision` from all sums, as if it had never been written.
+  func remove(historyOf part: SpaceLedger, through revision: Int64) {
+    let available: Footprint = history
+    func freed(before mark: Mark) -> Footprint {
+      let bytes: Footprint = part.mark(notAfter: min(mark.revision, revision)).history
+      return (bytes - part.compacted.history).limited(to: available)
+    }
+    let total: Footprint = freed(before: newest)
+    guard total.file > 0 else { return }
+    newest.written -= total
+    var later: Mark = newest
+    var remaining: [Mark] = []
+    for var mark in marks.reversed() {
+      // The two ledgers have their marks at different revisions.
+      let left: Footprint = (mark.history - freed(before: mark)).raised(to: compacted.history)
+      mark.written = mark.live + left.limited(to: later.history)
+      // Marks that have moved close together would otherwise accumulate.
+      guard later.written.file - mark.written.file >= stepBytes / 2 else { continue }
+      remaining.append(mark)
+      later = mark
+    }
+    marks = remaining.reversed()
     reviewMarks()
   }
 
-  /// The oldest marked revision at which a compaction of the range would leave at most `bytes` of its history.
-  func revision(keepingRangeHistory bytes: Int) -> Int64? {
-    marks.first { newest.disposable.file - $0.disposable.file <= bytes }?.revision
+  /// The oldest marked revision at which a compaction would leave at most `bytes` of history in the file.
+  func revision(keepingHistory bytes: Int) -> Int64? {
+    marks.first { newest.history.file - $0.history.file <= bytes }?.revision
   }
 }

@@ -18,26 +18,35 @@ extension Store {
     advance(to: max(current, revision.rawValue))
     var ranges = rangeCompactions.all
     let known = ranges.firstIndex { $0.key == key && $0.end == end }
-    let isTracked = known == ranges.count - 1
     var range =
       known.map { ranges.remove(at: $0) }
       ?? RangeCompaction(key: key, end: end, revision: 0, firstAppliedAt: current)
     range.revision = max(range.revision, revision.rawValue)
     replaceRangeCompactions(with: ranges + [range])
     releaseBorrowedKeysSoon()
-    if !isTracked {
-      space.track(range, history: estimatedHistory(of: range))
-    }
-    space.compactRange(at: range.revision)
+    if known == nil { trackRanges(of: limits.table) }
+    space.compact(range)
+    compactor.noteRangeCompaction()
     writer.noteCompaction(of: range)
   }
 
-  /// The oldest revision at which a compaction of the most recently compacted range would leave at most `bytes` of its
+  /// The oldest revision at which a compaction of the range of `trackCompactedChanges` would leave at most `bytes` of its
   /// history. Any thread that does not hold the lock.
   package func revision(keepingRangeHistory bytes: Int) -> Revision {
     lock.lockForReading()
     defer { lock.unlock() }
-    return Revision(space.revision(keepingRangeHistory: statistics.plain(bytes)) ?? current)
+    return Revision(trackedLedger?.revision(keepingHistory: statistics.plain(bytes)) ?? current)
+  }
+
+  /// The ledger of the range of `trackCompactedChanges`, once that range has been compacted. With the lock held.
+  var trackedLedger: SpaceLedger? {
+    guard let ranges = space.ranges, let tracked = compactedChanges else { return nil }
+    return ranges[RangeLedgers.Range(key: tracked.key, end: tracked.end)]
+  }
+
+  /// Gives each compacted range and each prefix with a limit of bytes a ledger. Apply thread, inside a batch.
+  func trackRanges(of table: LimitTable) {
+    space.track(table, rangeCompactions.all, estimate: estimatedHistory)
   }
 
   /// With the lock held.
@@ -48,7 +57,7 @@ extension Store {
 
   /// The index has only the lengths of current pairs, so the older pairs of a key are assumed to be as long. For deleted
   /// keys, the mean length of a sample is used.
-  private func estimatedHistory(of range: RangeCompaction) -> Int {
+  private func estimatedHistory(of range: RangeLedgers.Range) -> Int {
     var bytes = 0
     var deletedChanges = 0
     var sample: [KeyChange] = []
@@ -56,7 +65,7 @@ extension Store {
     while let key = next, key.lexicographicallyPrecedes(range.end) {
       next = index.forEachRecord(from: key, countMax: 1000) { record in
         noteSteps(1)
-        guard range.contains(record.key) else { return }
+        guard range.end.withUnsafeBytes({ compareKeys(record.key, $0) < 0 }) else { return }
         bytes += record.olderCount * record.space
         guard let last = record.deletedPut else { return }
         deletedChanges += record.olderCount

@@ -7,11 +7,26 @@ extension Store {
   /// Publishes the current sums. The lock must be held.
   func noteSpace() {
     index.publishMemory()
-    let live: Int = index.liveSpace
-    let kept: Int = space.kept.file
-    statistics.liveSpaceGauge.store(live, ordering: .relaxed)
-    statistics.historySpaceGauge.store(max(0, kept - live), ordering: .relaxed)
-    rangeCompactions.historyGauge.store(statistics.stored(space.rangeHistory), ordering: .relaxed)
+    statistics.liveSpaceGauge.store(index.liveSpace, ordering: .relaxed)
+    noteHistory()
+    guard let tracked = trackedLedger else { return }
+    rangeCompactions.historyGauge.store(statistics.stored(tracked.history.file), ordering: .relaxed)
+  }
+
+  /// Apply thread.
+  @inline(__always)
+  func noteHistory() {
+    var bytes: Int = space.history.file
+    statistics.historySpaceGauge.store(max(0, bytes), ordering: .relaxed)
+    if let ranges = space.ranges, statistics.exemptsLimitedHistory.load(ordering: .relaxed) {
+      bytes -= ranges.limitedHistory.file
+    }
+    statistics.chargedHistoryGauge.store(max(0, bytes), ordering: .relaxed)
+  }
+
+  /// Converts the ledger's size in the file to that after compression.
+  func stored(_ plain: Footprint) -> Footprint {
+    Footprint(file: statistics.stored(max(0, plain.file)), memory: max(0, plain.memory))
   }
 
   /// The bytes of all data in the file and the memtables, including compacted revisions that are not removed yet. Any
@@ -23,13 +38,11 @@ extension Store {
 
   /// Apply thread, between batches. It does not wait for the lock.
   package var account: StoreAccount {
-    func stored(_ plain: Footprint) -> Footprint {
-      Footprint(file: statistics.stored(max(0, plain.file)), memory: max(0, plain.memory))
-    }
     var account = StoreAccount()
     account.live = stored(space.live)
     account.peak = stored(space.peak)
-    account.surplus = stored(space.kept - space.peak - Footprint(file: space.deferredBytes))
+    account.surplus = stored(space.surplus)
+    if let ranges = space.ranges { account.limitedHistory = stored(ranges.limitedHistory) }
     account.lastPut = Revision(space.lastPut)
     account.liveKeyCount = statistics.keys
     account.keptMemoryBytes = space.kept.memory

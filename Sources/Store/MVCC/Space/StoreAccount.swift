@@ -7,6 +7,8 @@ package struct StoreAccount: Equatable, Sendable {
   package var peak = Footprint()
   /// What is kept beyond `peak`, without the tombstones that no put has followed. A deletion does not raise it.
   package var surplus = Footprint()
+  /// The history of the prefixes that have a limit of bytes.
+  package var limitedHistory = Footprint()
   /// The revision of the newest put.
   package var lastPut = Revision(0)
   package var liveKeyCount: Int = 0

@@ -19,6 +19,21 @@ struct RateLimitTests {
     #expect((0..<1000).allSatisfy { _ in limit.admit(at: Self.start + 10 * Self.second) })
   }
 
+  @Test func aLargeChargeIsRepaidAtTheRate() {
+    let limit = RateLimit()
+    limit.set(perSecond: 1000)
+    limit.charge(1000, at: Self.start)
+    #expect(!limit.isOverdrawn(at: Self.start))
+    limit.charge(5000, at: Self.start)
+    #expect(limit.isOverdrawn(at: Self.start + 5 * Self.second - 1))
+    #expect(!limit.isOverdrawn(at: Self.start + 5 * Self.second))
+    limit.set(perSecond: 1000)
+    #expect(limit.isOverdrawn(at: Self.start), "the change of another limit forgives nothing")
+    limit.set(perSecond: .max)
+    for _ in 0..<3 { limit.charge(Int(Int32.max), at: Self.start) }
+    #expect(!limit.isOverdrawn(at: Self.start))
+  }
+
   @Test func threadsShareTheTokens() async {
     let limit = RateLimit()
     limit.set(perSecond: 10_000)
