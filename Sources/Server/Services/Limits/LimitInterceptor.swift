@@ -71,7 +71,13 @@ final class LimitInterceptor: AdmittingInterceptor {
     _ resource: LimitResource
   ) -> RPCStatus {
     if delayedCount < Self.delayedMax {
-      request.rejectionDelayNanoseconds = rule.account.requests.rejectionDelay(at: request.time)
+      var delay: UInt64 = rule.account.requests.rejectionDelay(at: request.time)
+      // The member has to receive each repetition of a large write, and none can pass before the debt is repaid.
+      if resource == .writeRate {
+        let debt: UInt64 = rule.account.bytesWritten.debtNanoseconds(at: request.time)
+        delay = max(delay, min(debt, RateLimit.delayMax))
+      }
+      request.rejectionDelayNanoseconds = delay
       if request.rejectionDelayNanoseconds > 0 { delayedCount += 1 }
     }
     return reject(rule, resource)

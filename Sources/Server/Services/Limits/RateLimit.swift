@@ -61,8 +61,12 @@ package final class RateLimit: Sendable {
   }
 
   /// Whether `charge` has taken more tokens than there were, and they are not repaid yet.
-  package func isOverdrawn(at now: UInt64) -> Bool {
-    fullAt.load(ordering: .relaxed) > now + burstNanoseconds
+  package func isOverdrawn(at now: UInt64) -> Bool { debtNanoseconds(at: now) > 0 }
+
+  /// The time until it is no longer overdrawn.
+  package func debtNanoseconds(at now: UInt64) -> UInt64 {
+    let full: UInt64 = fullAt.load(ordering: .relaxed)
+    return full > now + burstNanoseconds ? full - now - burstNanoseconds : 0
   }
 
   /// How long to hold back a rejection. Occasional ones are sent at once. Those of a client that retries immediately are

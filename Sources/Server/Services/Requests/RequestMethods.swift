@@ -88,8 +88,9 @@ extension RequestMethod {
   ]
 
   private static let limit: MessageLayout = [
-    1: .choice("subject", ["PREFIX", "USER"]), 2: .text("name"), 3: .number("limit_bytes"),
+    1: .choice("subject", ["PREFIX", "USER", "ROLE"]), 2: .text("name"), 3: .number("limit_bytes"),
     4: .number("limit_keys"), 5: .number("limit_rate"), 6: .number("limit_watches"),
+    7: .number("limit_read_rate"), 8: .number("limit_write_rate"), 9: .number("limit_leases"),
   ]
 
   private static let requests: [String: MessageLayout] = [
