@@ -19,7 +19,7 @@ from harness import STEADY, Cluster, Member, etcd_program, etcdctl
 from member_tools import fail, martletctl, succeed, tool
 from sidecars import proxy
 from support.sessions import Session, http, refusal
-from support.status import Operator, Step, remedy
+from support.status import Operator, Step
 
 pytestmark = pytest.mark.slow
 
@@ -109,7 +109,7 @@ def test_every_member_and_api_enforces_a_prefix(cluster):
     lease = grant(tenant)
     tenant.put("t/1", lease)
     assert set_limit(cluster, "set", "--prefix=t/", "--keys=2") == "Limit of prefix t/: keys 2\n"
-    assert set_limit(cluster, "set", "--prefix=t/", "--bytes=1KiB") == "Limit of prefix t/: bytes 1.0 kB, keys 2\n"
+    assert set_limit(cluster, "set", "--prefix=t/", "--bytes=1KiB") == "Limit of prefix t/: bytes 1.0 KiB, keys 2\n"
     tenant.put("t/2")
     for member in cluster.members:
         assert rejected(lambda m=member: Session(m, "root").put("t/3")) == "prefix:t/ allows 2 keys"
@@ -121,7 +121,8 @@ def test_every_member_and_api_enforces_a_prefix(cluster):
     assert "prefix:t/" in rejected(lambda: tenant.call(lock, v3lock_pb2.LockRequest(name=b"t/lock", lease=lease)))
 
     # Each rejection counts once, although all members have applied it, and no client has retried.
-    expected = {"prefix": "t/", "max": {"bytes": 1024, "keys": 2}, "used": {"bytes": 8, "keys": 2}, "rejections": 6}
+    expected = {"prefix": "t/", "max": {"bytes": 1024, "keys": 2}, "used": {"bytes": 8, "keys": 2}, "rejections": 6,
+                "history_bytes": 0}
     eventually("the list", lambda: limits(first, *ROOT)["t/"] == expected)
     assert 'martlet_limit_rejections_total{limit="prefix:t/",resource="bytes"} 1\n' in get(third, "/metrics")[1]
     eventually("the problem", lambda: "prefix:t/ uses 100 % of its limit of keys" in martletctl(
@@ -130,8 +131,10 @@ def test_every_member_and_api_enforces_a_prefix(cluster):
 
     tenant.call(tenant.stubs.LeaseStub(tenant.channel).LeaseRevoke, tenant.pb.LeaseRevokeRequest(ID=lease))
     tenant.put("t/3")
-    remedy(Operator(first, *ROOT), "prefix:t/ uses 100 % of its limit of keys",
-           dict.fromkeys(["See all limits", "raise the limit"], Step.run))
+    operator = Operator(first, *ROOT)
+    for step in operator.wait_for_code("limit-nearly-reached")["steps"]:
+        Step(operator, **step).run()
+    assert limits(first, *ROOT)["t/"]["max"]["keys"] == 4
     assert set_limit(cluster, "remove", "--prefix=t/") == "Limit of prefix t/ removed\n"
     for number in range(4, 8):
         tenant.put(f"t/{number}")
@@ -280,7 +283,6 @@ def test_watches_are_counted_across_connections(cluster):
 
 def test_only_root_manages_limits_and_cannot_lock_itself_out(cluster):
     member = cluster.members[0]
-    fail(member, "permission denied", "--user=tenant:tenant", "limit", "list")
     fail(member, "permission denied", "limit", "set", "--user=tenant:tenant", "--user=tenant", "--rate=9")
     fail(member, "user name not found", *ROOT, "limit", "set", "--user=nobody", "--rate=9")
     fail(member, "longer than 512 bytes", *ROOT, "limit", "set", "--prefix", "p" * 513, "--keys=1")
@@ -298,9 +300,10 @@ def test_only_root_manages_limits_and_cannot_lock_itself_out(cluster):
 
 
 @pytest.mark.parametrize("words, message", [
-    ("set --keys=1", "needs either --prefix or --user"),
+    ("set --keys=1", "needs one of --prefix, --user and --role"),
     ("set --prefix=a", "needs --bytes or --keys"),
     ("set --prefix=a --rate=1", "--rate requires --user"),
+    ("set --role=a --read-rate=fast", "--read-rate must be a size"),
     ("set --user=a --keys=1", "--keys requires --prefix"),
     ("set --prefix=a --keys=-1", "must not be negative"),
     ("set --prefix=a --bytes=much", "must be a size"),

@@ -116,13 +116,13 @@ def test_limits_with_their_use(cluster, page):
     visit(page, "Limits")
     page.see("No limits are set.")
     cluster.ctl("limit", "set", "--prefix", MARKUP, "--keys=2")
-    cluster.ctl("limit", "set", "--prefix", "shop/", "--bytes=1MiB")
-    cluster.ctl("limit", "set", "--user", "app", "--rate=500", "--watches=10")
+    cluster.ctl("limit", "set", "--prefix", "shop/", "--bytes=10MB")
+    cluster.ctl("limit", "set", "--user", "app", "--rate=500", "--watches=10", "--read-rate=1MiB")
     results = [cluster.ctl("put", f"{MARKUP}{number}", "v", check=False).returncode for number in range(3)]
     assert results == [0, 0, 1]
-    expected = [[MARKUP, "26 B, unlimited", "2 of 2100%", "1"], ["shop/", "0 B of 1.0 MiB0%", "0, unlimited", "0"]]
+    expected = [[MARKUP, "26 B, unlimited", "2 of 2100%", "", "1"], ["shop/", "0 B of 10 MB0%", "0, unlimited", "0 B", "0"]]
     refresh_until(page, condition=lambda: rows(page, "#prefix-limits") == expected)
-    assert rows(page, "#user-limits") == [["app", "0 of 5000%", "0 of 100%", "0"]]
+    assert rows(page, "#user-limits") == [["app", "0 of 5000%", "0 of 100%", "0 B of 1.0 MiB0%", "0 B, unlimited", "0, unlimited", "0"]]
     check(page, "limits")
 
 

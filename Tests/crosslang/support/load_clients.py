@@ -110,5 +110,5 @@ def repeating(step, pause: float = 0.01):
 
 def top(member: Member, by: str, *flags: str) -> dict:
     """One report of `martletctl top`, with its rows also by name."""
-    report = json.loads(martletctl(member, "top", f"--by={by}", "--count=1", "-w", "json", *flags).stdout)
+    report = json.loads(martletctl(member, "top", f"--by={by}", "--sort=requests", "--count=1", "-w", "json", *flags).stdout)
     return {**report, "named": {row.get("name"): row for row in report["rows"]}}
