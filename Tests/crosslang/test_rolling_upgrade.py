@@ -17,7 +17,8 @@ from harness import Cluster, Member, etcdctl, martlet_binary
 RELEASED = os.environ.get("MARTLET_RELEASED_BIN_DIR", "")
 # Whoever was away for a moment needs a snapshot. No call may fail, so a stall must not cause an election. Nor may a
 # leader that hands over need a snapshot from its successor, which would leave its writes without a result.
-FLAGS = ["--heartbeat-interval=50", "--election-timeout=3000", "--snapshot-count=100",
+# The level is held, so that the way back stays open.
+FLAGS = ["--max-feature-level=8", "--heartbeat-interval=50", "--election-timeout=3000", "--snapshot-count=100",
          "--snapshot-catchup-entries=400"]
 
 

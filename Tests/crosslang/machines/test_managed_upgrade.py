@@ -14,8 +14,8 @@ from support.status import Operator
 
 pytestmark = pytest.mark.release
 
-# A member that misses a few writes needs a snapshot.
-FLAGS = [STEADY, "--snapshot-count=5", "--snapshot-catchup-entries=5"]
+# A member that misses a few writes needs a snapshot. The level is held, so that the way back stays open.
+FLAGS = [STEADY, "--max-feature-level=8", "--snapshot-count=5", "--snapshot-catchup-entries=5"]
 MISSED_WRITES = 20
 
 

@@ -99,13 +99,20 @@ extension PublicCalls {
     }
     await call("KV.compact", .root, .write) { try await client.kv.compact(to: 1) }
     await call("Leases.list", .root) { _ = try await client.leases.list() }
-    await call("ClusterLimits.list", .root) { _ = try await client.limits.list() }
+    await call("ClusterLimits.list") { _ = try await client.limits.list() }
     await call("ClusterLimits.set", .root, .write) {
       try await client.limits.set(prefix: "app/", keys: 1)
     }
     await call("ClusterLimits.set", .root, .write) {
       try await client.limits.set(user: user, rate: 1)
     }
+    await call("ClusterLimits.set", .root, .write) {
+      try await client.limits.set(user: user, leases: 1)
+    }
+    await call("ClusterLimits.set", .root, .write) {
+      try await client.limits.set(role: user, readRate: 1)
+    }
+    await call("ClusterLimits.remove", .root, .write) { try await client.limits.remove(role: user) }
     await call("ClusterLimits.remove", .root, .write) {
       try await client.limits.remove(prefix: "app/")
     }
