@@ -37,7 +37,9 @@ struct DatabaseContent {
     if let origin { tables.append((Array(SnapshotOrigin.key.utf8), origin.encoded)) }
     rangeCompactions = try export.metadata(RangeCompaction.metadataKey)
     for record in EtcdKey.martletRecords {
-      guard let value = try export.metadata(record.metadataKey).flatMap(record.exported) else { continue }
+      guard let value = try export.metadata(record.metadataKey).flatMap(record.exported) else {
+        continue
+      }
       tables.append((Array(record.key.utf8), value))
     }
     (metadata, state) = try StoreSummary.position(path: path) { try export.metadata($0) }
@@ -99,7 +101,9 @@ struct DatabaseContent {
     func revision(_ main: Int64) -> [UInt8] { EtcdRevision(ChangeRevision(main: main, sub: 0)).key }
     // etcd cannot compact a range. It must not serve old revisions with some of their keys missing.
     let ranges: [RangeCompaction] = rangeCompactions.flatMap(RangeCompaction.decoded) ?? []
-    let compacted: Int64 = ranges.filter { $0.revision > 0 }.reduce(state.compacted) { max($0, $1.revision) }
+    let compacted: Int64 = ranges.filter { $0.revision > 0 }.reduce(state.compacted) {
+      max($0, $1.revision)
+    }
     // etcd 3.4.23 continues after the newest record or the finished compaction, whichever is higher.
     // When a compaction is only scheduled, etcd would therefore begin below the compacted revision. To
     // prevent that, it is written as finished. This does no harm: etcd's next compaction removes what

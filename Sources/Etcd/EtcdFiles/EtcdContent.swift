@@ -43,8 +43,11 @@ package struct EtcdContent {
   /// The revision up to which all keys are compacted; -1 if they never were. Martlet's own record counts only while no etcd has
   /// used the file, which would have finished the scheduled compaction.
   var compacted: Int64 {
-    guard finishedCompaction < scheduledCompaction, wholeCompaction.starts(with: etcdBytes(consistentIndex)),
-      let own = wholeCompaction.dropFirst(8).withUnsafeBytes(etcdNumber).map(Int64.init(bitPattern:)),
+    guard finishedCompaction < scheduledCompaction,
+      wholeCompaction.starts(with: etcdBytes(consistentIndex)),
+      let own = wholeCompaction.dropFirst(8).withUnsafeBytes(etcdNumber).map(
+        Int64.init(bitPattern:)
+      ),
       (finishedCompaction...scheduledCompaction).contains(own)
     else { return max(scheduledCompaction, finishedCompaction) }
     return own

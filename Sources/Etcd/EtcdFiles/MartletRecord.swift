@@ -47,7 +47,9 @@ extension EtcdKey {
       subject: "the limits",
       level: .teams,
       isValid: { LimitTable(decoding: $0) != nil },
-      exported: { LimitTable(decoding: $0)?.limits.contains(where: \.isOfLevel9) == false ? nil : $0 }
+      exported: {
+        LimitTable(decoding: $0)?.limits.contains(where: \.isOfLevel9) == false ? nil : $0
+      }
     ),
     MartletRecord(
       key: "martletSettings",

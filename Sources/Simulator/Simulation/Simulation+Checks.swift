@@ -81,7 +81,9 @@ extension Simulation {
     let hashes: [UInt32]
     do {
       hashes = try up.map { try $0.store.hashKV(revision: revision, reader: $0.reader).hash }
-    } catch StoreError.compacted where up.contains(where: { !$0.store.rangeCompactions.all.isEmpty }) {
+    } catch StoreError.compacted
+      where up.contains(where: { !$0.store.rangeCompactions.all.isEmpty })
+    {
       return
     }
     count(.comparedStores)

@@ -17,7 +17,9 @@ import Testing
     let limits = try #require(HealthMetrics(Array(page.utf8))).limits
     let assessment = Assessment(ClusterView("a") { $0.limits = limits })
     #expect(assessment.health == .healthy)
-    #expect(assessment.problems.map(\.summary) == [#"prefix:a "b"\x0a uses 90 % of its limit of keys"#])
+    #expect(
+      assessment.problems.map(\.summary) == [#"prefix:a "b"\x0a uses 90 % of its limit of keys"#]
+    )
     #expect(
       assessment.commands == [
         "martletctl limit list", "martletctl limit set --prefix=PREFIX --keys=20",
@@ -26,7 +28,9 @@ import Testing
   }
 
   @Test func aLimitOfAllKeysConcernsEverybody() {
-    var limits = (0..<8).map { LimitStatus(name: "prefix:\($0)", resource: "keys", used: 1, max: 1) }
+    var limits = (0..<8).map {
+      LimitStatus(name: "prefix:\($0)", resource: "keys", used: 1, max: 1)
+    }
     limits.append(LimitStatus(name: "prefix:", resource: "bytes", used: 90, max: 100))
     let assessment = Assessment(ClusterView("a") { $0.limits = limits })
     #expect(assessment.verdict == "Degraded: prefix: uses 90 % of its limit of bytes")

@@ -51,7 +51,12 @@ struct LimitApplyTests {
     var batch = ProposalBatch(epoch: DirectMember.epoch)
     Etcdserverpb.LeaseGrantRequest(ttl: 9, id: id).encoded().withUnsafeBytes {
       let proposer = Proposer(username: [user], authRevision: 0)
-      batch.append(.leaseGrant, handle: RequestHandle(loop: 0, call: 1), request: $0, proposer: proposer)
+      batch.append(
+        .leaseGrant,
+        handle: RequestHandle(loop: 0, call: 1),
+        request: $0,
+        proposer: proposer
+      )
     }
     member.machine.receive(proposals: batch.take())
     member.run()

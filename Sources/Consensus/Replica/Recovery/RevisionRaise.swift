@@ -59,7 +59,11 @@ package enum RevisionRaise {
     at time: Timestamp
   ) -> [(operation: ReplicatedOperation, request: [UInt8])] {
     let target: Int64 = highest.rawValue + Int64(increase(from: highest, at: time))
-    let range = Etcdserverpb.RangeRequest(key: markerKey, rangeEnd: markerKey + [0], revision: target)
+    let range = Etcdserverpb.RangeRequest(
+      key: markerKey,
+      rangeEnd: markerKey + [0],
+      revision: target
+    )
     return [
       (.rangeCompaction, range.encoded()),
       (.compaction, Etcdserverpb.CompactionRequest(revision: target).encoded()),

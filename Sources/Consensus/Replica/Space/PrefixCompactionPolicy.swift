@@ -4,7 +4,11 @@ package import MartletMVCC
 /// The store as `PrefixCompactionPolicy` sees it.
 package protocol PrefixHistories {
   func prefixHistories() -> [PrefixHistory]
-  func revision(freeing bytes: Int, of resource: Footprint.Resource, under prefix: [UInt8]) -> Revision?
+  func revision(
+    freeing bytes: Int,
+    of resource: Footprint.Resource,
+    under prefix: [UInt8]
+  ) -> Revision?
   func compactedRevision(ofPrefix prefix: [UInt8]) -> Revision
 }
 
@@ -54,7 +58,9 @@ package struct PrefixCompactionPolicy {
       inFlight = nil
     }
     guard seen.hasLeader else { return .none }
-    for (resource, bytesMax) in [(Footprint.Resource.file, quotaBytes), (.memory, seen.memoryBytesMax)] {
+    for (resource, bytesMax) in [
+      (Footprint.Resource.file, quotaBytes), (.memory, seen.memoryBytesMax),
+    ] {
       guard let bytesMax, let (prefix, bytes) = excess(of: resource, bytesMax, seen, store),
         let revision = store.revision(freeing: bytes, of: resource, under: prefix)
       else { continue }

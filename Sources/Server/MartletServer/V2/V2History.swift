@@ -54,7 +54,8 @@ final class V2History: Sendable {
   /// See `V2Host.resumptionIndex`.
   func resumptionIndex(from first: Int64) -> Int64? {
     let compacted = member.store.compactedRevision
-    let oldest: Int64 = member.store.rangeCompactions.all.filter(concernsV2).map(\.revision).max() ?? 0
+    let oldest: Int64 =
+      member.store.rangeCompactions.all.filter(concernsV2).map(\.revision).max() ?? 0
     guard first < compacted.rawValue, first >= oldest else { return nil }
     let known = lastChange.withLock { $0?.compacted == compacted ? $0?.change : nil }
     guard let change = known ?? member.store.lastTrackedChange(before: compacted) else {

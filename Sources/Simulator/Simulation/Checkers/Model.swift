@@ -173,7 +173,9 @@ extension Model {
     for operation in branch where keepsHistory {
       guard case .requestRange(let range) = operation.request else { continue }
       if range.revision > current { throw .futureRevision }
-      if range.revision != 0, range.revision < compacted(range.key, range.rangeEnd) { throw .compacted }
+      if range.revision != 0, range.revision < compacted(range.key, range.rangeEnd) {
+        throw .compacted
+      }
     }
     var response = Etcdserverpb.TxnResponse()
     response.succeeded = succeeded

@@ -185,7 +185,10 @@ final class Oracle {
   /// A proposal may be applied after its limit was removed, so only the level and the revision are checked.
   private func compact(_ range: Etcdserverpb.RangeRequest) throws(Violation) {
     guard limits.level >= .teams, range.revision <= model.current else {
-      throw Violation(.committedEntry, "a prefix is compacted at \(range.revision), level \(limits.level)")
+      throw Violation(
+        .committedEntry,
+        "a prefix is compacted at \(range.revision), level \(limits.level)"
+      )
     }
     guard corrupt.isEmpty else { return }
     model.compactRange(range)

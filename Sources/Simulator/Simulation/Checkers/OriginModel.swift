@@ -76,7 +76,9 @@ extension SimulatedMember {
 
   /// Whether compactions of ranges have removed all changes of these revisions, so that the store cannot tell them apart.
   private func isCompactedAway(after first: Revision?, through last: Revision?) -> Bool {
-    guard let first, let last, first < last, !store.rangeCompactions.all.isEmpty else { return false }
+    guard let first, let last, first < last, !store.rangeCompactions.all.isEmpty else {
+      return false
+    }
     return !simulation.oracle.events.contains { event in
       event.main > first.rawValue && event.main <= last.rawValue
         && event.key.withUnsafeBytes { store.hasChange(of: $0, at: Revision(event.main)) }

@@ -12,7 +12,9 @@ final class LimitClient: SimulatedClient {
   override func next(_ simulation: Simulation) -> ClientRequest {
     if simulation.originPlan?.hasUsers == true, simulation.random.oneIn(3) {
       var limit = Martletpb.Limit(subject: .role, name: OriginPlan.team.role)
-      if simulation.random.oneIn(2) { limit = .init(subject: .user, name: OriginPlan.team.users[0]) }
+      if simulation.random.oneIn(2) {
+        limit = .init(subject: .user, name: OriginPlan.team.users[0])
+      }
       limit.leases = Int64(simulation.random.below(4))
       return .proposal(.setLimit, Martletpb.SetLimitRequest(limit: limit).encoded(), nil)
     }

@@ -125,7 +125,8 @@ final class PinTable: Sendable {
 
   /// Revokes those of them that are revocable.
   func revoke(delaying range: RangeCompaction) {
-    state.withLock { state in state.revoke { [epoch = state.epoch] in $0.delays(range, at: epoch) } }
+    state.withLock { state in state.revoke { [epoch = state.epoch] in $0.delays(range, at: epoch) }
+    }
   }
 
   /// The oldest pinned revision; the largest number when none is.

@@ -124,7 +124,8 @@ final class RangeLedgers {
   /// The range at `start`, which does not begin after `key`, or the nearest of its parents that contains `key`; -1 if none does.
   private func containing(_ key: UnsafeRawBufferPointer, from start: Int) -> Int {
     var position: Int = start
-    while position >= 0, entries[position].range.end.withUnsafeBytes({ compareKeys(key, $0) >= 0 }) {
+    while position >= 0, entries[position].range.end.withUnsafeBytes({ compareKeys(key, $0) >= 0 })
+    {
       position = entries[position].parent
     }
     return position

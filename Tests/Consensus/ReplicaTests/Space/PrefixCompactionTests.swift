@@ -9,14 +9,19 @@ struct PrefixCompactionTests {
   private static let quota: Int = 4 << 20
   private static let value = String(repeating: "x", count: 20_000)
   private static let modes: [CompactionPolicy.Mode?] = [
-    .space(bytesMax: quota, retentionNanoseconds: 0), .periodic(nanoseconds: 3_600_000_000_000), nil,
+    .space(bytesMax: quota, retentionNanoseconds: 0), .periodic(nanoseconds: 3_600_000_000_000),
+    nil,
   ]
 
   private struct Scene {
     let member: DirectMember
     let quota: StoreQuota
 
-    init(_ mode: CompactionPolicy.Mode?, limits: [String: Int], level: FeatureLevel = .supported) throws {
+    init(
+      _ mode: CompactionPolicy.Mode?,
+      limits: [String: Int],
+      level: FeatureLevel = .supported
+    ) throws {
       member = try DirectMember { $0.offeredLevel = level }
       quota = StoreQuota(store: member.store)
       let rules = SpaceRules(quotaBytes: PrefixCompactionTests.quota, compaction: mode)
@@ -55,7 +60,9 @@ struct PrefixCompactionTests {
     scene.rewrite("unlimited", times: 10)
     let most: Int = scene.rewrite("loud/a", times: 500)
     #expect(most < Self.quota * 2 / 3, "\(most) bytes")
-    #expect(scene.isCompacted("loud/") && !scene.isCompacted("quiet/") && !scene.isCompacted("unlimited"))
+    #expect(
+      scene.isCompacted("loud/") && !scene.isCompacted("quiet/") && !scene.isCompacted("unlimited")
+    )
     #expect(scene.quota.bytesUsed < Self.quota / 10)
     let kept: Int = try #require(scene.member.store.prefixUses().first).historyBytes
     #expect(kept > Self.quota / 5, "the team keeps what the others leave")
@@ -85,7 +92,10 @@ struct PrefixCompactionTests {
   }
 
   @Test func anInnerPrefixPaysForItself() throws {
-    let scene = try Scene(Self.modes[0], limits: ["t/": 100_000, "t/a/": 1_000_000, "t/b/": 30_000])
+    let scene = try Scene(
+      Self.modes[0],
+      limits: ["t/": 100_000, "t/a/": 1_000_000, "t/b/": 30_000]
+    )
     scene.rewrite("t/b/k", times: 5)
     scene.rewrite("t/a/k", times: 300)
     #expect(scene.isCompacted("t/a/") && !scene.isCompacted("t/b/"))
@@ -94,7 +104,10 @@ struct PrefixCompactionTests {
   @Test func aDeletionAloneCompactsNothing() throws {
     let scene = try Scene(nil, limits: ["team/": Self.quota])
     for number in 0..<150 { scene.rewrite("team/\(number)", times: 1) }
-    let all = Etcdserverpb.DeleteRangeRequest(key: Array("team/".utf8), rangeEnd: Array("team0".utf8))
+    let all = Etcdserverpb.DeleteRangeRequest(
+      key: Array("team/".utf8),
+      rangeEnd: Array("team0".utf8)
+    )
     scene.member.propose(.deleteRange, all.encoded(), .none)
     scene.member.run()
     #expect(scene.member.store.statistics.keys == 0 && !scene.isCompacted("team/"))
