@@ -32,7 +32,8 @@ public final class EmbeddedMember: Sendable {
   // This is the supervisor: it replaces its `RunningMember` by a new one for a repair, a standby's promotion or a lower memory limit.
 
   /// Is called whenever the member has opened its files, long before it may serve. Only a managed member has a registrar.
-  package typealias OpenHandler = @Sendable (LocalMember, Registrar?) -> Void
+  /// It is called with nil before each opening, and must then release the previous member, which keeps its key index in memory.
+  package typealias OpenHandler = @Sendable (LocalMember?, Registrar?) -> Void
 
   private struct State {
     /// The run that serves clients. Nil during a restart, after a restart has failed, and after the stop.
@@ -134,9 +135,10 @@ public final class EmbeddedMember: Sendable {
     _ whenOpen: OpenHandler
   ) async throws -> (RunningMember, ClientListeners.Bound) {
     var configuration: ResolvedConfiguration = configuration
-    configuration.planMemory()
     var diagnosis: Diagnosis? = diagnosis
     while true {
+      whenOpen(nil, nil)
+      configuration.planMemory()
       let run = try await RunningMember.open(configuration, after: diagnosis, logger: logger)
       whenOpen(run.local, run.registrar)
       do {

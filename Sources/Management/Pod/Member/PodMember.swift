@@ -40,7 +40,7 @@ final class PodMember: Sendable {
   var state: MemberState {
     let current: State = shared.withLock { $0 }
     var state = current.reported
-    state.replica = current.open?.replica
+    if let open = current.open { state.replica = open.replica }
     if let serving = current.serving { state.isIntact = Self.isIntact(serving) }
     return state
   }
@@ -96,6 +96,15 @@ final class PodMember: Sendable {
     shared.withLock { $0 = State() }
   }
 
+  /// Lets the old store be freed before a restart within the process loads the new one. The replica's last state stays reported.
+  private func releaseOpenMember() {
+    guard let replica = shared.withLock({ $0.open })?.replica else { return }
+    shared.withLock {
+      $0.reported.replica = replica
+      $0.open = nil
+    }
+  }
+
   private func runTrial(of source: SetRecord.Source, _ start: PodStart) async {
     var end = MemberState()
     do {
@@ -117,6 +126,7 @@ final class PodMember: Sendable {
         levelControl: levelControl
       ) {
         [self] local, registrar in
+        guard let local else { return releaseOpenMember() }
         let open = OpenMember(
           local: local,
           registrar: registrar,
