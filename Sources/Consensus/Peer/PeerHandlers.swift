@@ -63,6 +63,9 @@ package struct PeerHandlers: Sendable {
   /// A peer's leader priority, when a connection to it is open; nil when that connection is lost.
   package var priority: @Sendable (MemberID, Int?) -> Void = { _, _ in }
 
+  /// The last known memory limits of all peers, in bytes, whenever one has changed. That of a peer that is down stays until it is removed.
+  package var memoryLimits: @Sendable ([MemberID: Int]) -> Void = { _ in }
+
   /// All streams to and from a peer have closed, and afterwards all of its URLs have refused a connection. Its process has
   /// probably ended.
   package var down: @Sendable (MemberID) -> Void = { _ in }

@@ -24,6 +24,9 @@ final class PeerNode: Sendable {
     var clients: [Route: RPCClient] = [:]
     /// How many probes go by before the clock's drift is reported again.
     var probesToSkip = 0
+    var memoryLimitBytes: Int?
+    /// The `connectedSince` at the time when that limit was learned.
+    var reportedSince: UInt64?
     var isClosed = false
   }
 
@@ -127,6 +130,7 @@ final class PeerNode: Sendable {
     )
     peer.traffic.distance.withLock { $0.note(nanoseconds: roundTrip) }
     inspect(state)
+    await noteMemoryLimit(Int(state.memoryLimitBytes), timeout: timeout)
     peer.traffic.roundTrips.withLock { $0.note(nanoseconds: roundTrip) }
     peer.traffic.recentRoundTrips.withLock {
       $0.note(nanoseconds: roundTrip, now: PeerTransport.now)
@@ -142,6 +146,28 @@ final class PeerNode: Sendable {
       }
       shared.probesToSkip = Self.probesBetweenReports
       return drift
+    }
+  }
+
+  /// From the last probe that had a response.
+  var memoryLimitBytes: Int? { shared.withLock { $0.memoryLimitBytes } }
+
+  /// Martlet 0.7.0 states its limit only in its report, and changes it only at a start. It is asked once for each connection.
+  private func noteMemoryLimit(_ stated: Int, timeout: TimeAmount) async {
+    var bytes: Int = stated
+    let since: UInt64? = connectedSince
+    if bytes <= 0 {
+      guard shared.withLock({ $0.reportedSince }) != since else { return }
+      let report: Martletpb.MemberReport? = try? await call(timeout: timeout) {
+        client, options throws(RPCError) in
+        try await client.report(Martletpb.MemberReportRequest(), options: options)
+      }
+      guard let report else { return }
+      bytes = Int(report.memory?.limitBytes ?? 0)
+    }
+    shared.withLock { shared in
+      shared.reportedSince = since
+      shared.memoryLimitBytes = bytes > 0 ? bytes : nil
     }
   }
 

@@ -50,6 +50,8 @@ package final class PeerTransport: Sendable {
     /// The counters of the same peers. They are kept when a peer's addresses change.
     var traffic: [MemberID: PeerTraffic] = [:]
     var prober: Task<Void, Never>?
+    /// As they were last passed to `PeerHandlers.memoryLimits`.
+    var memoryLimits: [MemberID: Int] = [:]
     var isStopped = false
     var hasService = false
   }
@@ -301,6 +303,24 @@ package final class PeerTransport: Sendable {
           if let drift { handlers.clockDrifts(node.peer.id, drift) }
         }
       }
+    }
+    publishMemoryLimits()
+  }
+
+  private func publishMemoryLimits() {
+    let (nodes, former) = state.withLock { ($0.nodes, $0.memoryLimits) }
+    // A peer with a new address has a new node.
+    let limits: [MemberID: Int] = nodes.compactMapValues { $0.memoryLimitBytes ?? former[$0.peer.id] }
+    guard limits != former else { return }
+    state.withLock { $0.memoryLimits = limits }
+    handlers.memoryLimits(limits)
+    // The sizes of equal machines differ a little.
+    let smallerBytes: Int = (configuration.memory.limitBytes ?? .max) / 16 * 15
+    for (id, bytes) in limits where bytes != former[id] && bytes < smallerBytes {
+      logger.info(
+        "a peer has less memory than this member",
+        metadata: ["remote-peer-id": "\(id)", "memory-limit-bytes": "\(bytes)"]
+      )
     }
   }
 

@@ -164,7 +164,7 @@ struct PieceTests {
 
   @Test func aSmallRunIsFlushedInOneTransaction() throws {
     let setting = try Setting(.plain)
-    #expect(try setting.job.commitPiece())
+    #expect(try setting.job.commitPiece(bytesMax: 1 << 20))
     #expect(try setting.base.contents() == setting.after)
   }
 }

@@ -71,7 +71,7 @@ extension ReplicaMachine {
     space.updated = nil
   }
 
-  /// Replaces the last known memory of the other members, including learners and read replicas.
+  /// Replaces the last known memory of the other members, including learners and read replicas. Followers keep it too, since they may lead later.
   package func notePeerMemory(_ peers: [MemberID: MemoryAllowance]) {
     space.peers = peers
   }

@@ -922,6 +922,8 @@ extension Martletpb {
     public var holderReport: Martletpb.HolderReport? = nil
     /// The connected peers to which the member's round trips are fast.
     public var nearPeerIDs: [UInt64] = []
+    /// The member's present memory limit. It is 0 if that is unknown, for a caller that is no member, and from Martlet 0.7.0.
+    public var memoryLimitBytes: Int64 = 0
     /// The setting `require-encryption`: a member without a key must not start for the first time.
     public var requiresEncryption: Bool = false
 
@@ -940,6 +942,7 @@ extension Martletpb {
       locations: [Martletpb.MemberLocation] = [],
       holderReport: Martletpb.HolderReport? = nil,
       nearPeerIDs: [UInt64] = [],
+      memoryLimitBytes: Int64 = 0,
       requiresEncryption: Bool = false
     ) {
       self.clusterID = clusterID
@@ -955,6 +958,7 @@ extension Martletpb {
       self.locations = locations
       self.holderReport = holderReport
       self.nearPeerIDs = nearPeerIDs
+      self.memoryLimitBytes = memoryLimitBytes
       self.requiresEncryption = requiresEncryption
     }
 
@@ -1033,6 +1037,9 @@ extension Martletpb.ClusterStateResponse {
       UnsafeBufferPointer(reading: UnsafeRawPointer(raw.pointee.near_peer_ids), count: raw.pointee.n_near_peer_ids)
     }
 
+    /// The member's present memory limit. It is 0 if that is unknown, for a caller that is no member, and from Martlet 0.7.0.
+    @inlinable public var memoryLimitBytes: Int64 { raw.pointee.memory_limit_bytes }
+
     /// The setting `require-encryption`: a member without a key must not start for the first time.
     @inlinable public var requiresEncryption: Bool { raw.pointee.requires_encryption != 0 }
   }
@@ -1053,6 +1060,7 @@ extension Martletpb.ClusterStateResponse: WireMessage {
     locations = view.locations.map { Martletpb.MemberLocation($0) }
     holderReport = view.holderReport.map { Martletpb.HolderReport($0) }
     nearPeerIDs = Array(view.nearPeerIDs)
+    memoryLimitBytes = view.memoryLimitBytes
     requiresEncryption = view.requiresEncryption
   }
 
@@ -1075,6 +1083,7 @@ extension Martletpb.ClusterStateResponse: WireMessage {
     if let holderReport { raw.pointee.holder_report = holderReport.build(in: arena) }
     raw.pointee.n_near_peer_ids = nearPeerIDs.count
     raw.pointee.near_peer_ids = arena.copy(nearPeerIDs, as: UInt64.self)
+    raw.pointee.memory_limit_bytes = memoryLimitBytes
     raw.pointee.requires_encryption = requiresEncryption ? 1 : 0
     return raw
   }

@@ -9,6 +9,7 @@ import MartletRPC
 import MartletRPCServer
 import MartletReplica
 import MartletServices
+import MartletStorage
 import Synchronization
 
 /// Passes requests on the peer port to the member, from the time it can answer until it stops.
@@ -70,10 +71,12 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
   /// The handlers of requests about membership, leases, stores and reports.
   var requests: PeerRequests {
     var requests = PeerRequests()
-    requests.clusterState = { [self] (request, _) async throws(PeerRefusal) in
+    requests.clusterState = { [self] (request, from) async throws(PeerRefusal) in
       let parts = try parts()
       let member: LocalMember = parts.member.local
       var state = member.clusterState
+      let limitBytes: Int = parts.member.memory.plan.limitBytes ?? 0
+      if from != .none { state.memoryLimitBytes = Int64(limitBytes) }
       state.v2Offer = parts.v2TakeOver.offer
       state.incarnationReport = try await member.place.respond(to: request, member)
       return state

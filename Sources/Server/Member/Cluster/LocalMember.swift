@@ -252,7 +252,6 @@ package final class LocalMember: Sendable {
     [
       HashChecker(member: self).run,
       ClusterVersionMonitor(member: self).run,
-      PeerMemoryMonitor(member: self, quota: quota).run,
       bookkeeper.run,
       place.run,
       { await self.founderCheck.run(self) },

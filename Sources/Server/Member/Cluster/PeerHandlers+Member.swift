@@ -66,6 +66,10 @@ extension PeerHandlers {
     offered = { mailbox.post(.offered($0, $1)) }
     priority = { mailbox.post(.priority($0, $1)) }
     distant = { mailbox.post(.leadership(.peerDistant($0, near: $1))) }
+    memoryLimits = { limits in
+      let shares = limits.compactMapValues { MemoryPlan(limitBytes: $0).data }
+      mailbox.post(.call(ReplicaCall.notePeerMemory(shares).responding { _ in }))
+    }
     down = { mailbox.post(.down($0)) }
     portUnreachable = { mailbox.post(.leadership(.portUnreachable)) }
     self.requests = requests

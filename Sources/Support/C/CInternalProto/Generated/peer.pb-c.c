@@ -953,7 +953,7 @@ const ProtobufCMessageDescriptor martletpb__holder_report__descriptor =
   (ProtobufCMessageInit) martletpb__holder_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__cluster_state_response__field_descriptors[14] =
+static const ProtobufCFieldDescriptor martletpb__cluster_state_response__field_descriptors[15] =
 {
   {
     "cluster_ID",
@@ -1112,6 +1112,18 @@ static const ProtobufCFieldDescriptor martletpb__cluster_state_response__field_d
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "memory_limit_bytes",
+    24,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__ClusterStateResponse, memory_limit_bytes),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "requires_encryption",
     80,
     PROTOBUF_C_LABEL_NONE,
@@ -1134,9 +1146,10 @@ static const unsigned martletpb__cluster_state_response__field_indices_by_name[]
   10,   /* field[10] = locations */
   1,   /* field[1] = member_ID */
   4,   /* field[4] = members */
+  13,   /* field[13] = memory_limit_bytes */
   12,   /* field[12] = near_peer_IDs */
   5,   /* field[5] = removed_IDs */
-  13,   /* field[13] = requires_encryption */
+  14,   /* field[14] = requires_encryption */
   2,   /* field[2] = server_version */
   9,   /* field[9] = v2_offer */
 };
@@ -1144,8 +1157,8 @@ static const ProtobufCIntRange martletpb__cluster_state_response__number_ranges[
 {
   { 1, 0 },
   { 20, 9 },
-  { 80, 13 },
-  { 0, 14 }
+  { 80, 14 },
+  { 0, 15 }
 };
 const ProtobufCMessageDescriptor martletpb__cluster_state_response__descriptor =
 {
@@ -1155,7 +1168,7 @@ const ProtobufCMessageDescriptor martletpb__cluster_state_response__descriptor =
   "Martletpb__ClusterStateResponse",
   "martletpb",
   sizeof(Martletpb__ClusterStateResponse),
-  14,
+  15,
   martletpb__cluster_state_response__field_descriptors,
   martletpb__cluster_state_response__field_indices_by_name,
   3,  martletpb__cluster_state_response__number_ranges,

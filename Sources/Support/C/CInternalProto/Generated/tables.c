@@ -317,9 +317,10 @@ static const martlet_field fields_37[] = {  // martletpb.ClusterStateResponse
   {21, MARTLET_MESSAGE, 1, 0, &martlet_internal_messages[53], "locations", 0},
   {22, MARTLET_MESSAGE, 0, 0, &martlet_internal_messages[46], "holderReport", 0},
   {23, MARTLET_UINT64, 1, 0, NULL, "nearPeerIDs", 0},
+  {24, MARTLET_INT64, 0, 0, NULL, "memoryLimitBytes", 0},
   {80, MARTLET_BOOL, 0, 0, NULL, "requiresEncryption", 0},
 };
-static const uint8_t lookup_37[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 10, 11, 12, 13, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 14};
+static const uint8_t lookup_37[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 10, 11, 12, 13, 14, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 15};
 
 static const martlet_field fields_38[] = {  // martletpb.CredentialChange
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
@@ -782,7 +783,7 @@ const martlet_message martlet_internal_messages[94] = {
   {&martletpb__backup_writer__descriptor, fields_34, lookup_34, 4, 3},
   {&martletpb__check_setting_response__descriptor, fields_35, lookup_35, 2, 1},
   {&martletpb__cluster_state_request__descriptor, fields_36, lookup_36, 4, 3},
-  {&martletpb__cluster_state_response__descriptor, fields_37, lookup_37, 81, 14},
+  {&martletpb__cluster_state_response__descriptor, fields_37, lookup_37, 81, 15},
   {&martletpb__credential_change__descriptor, fields_38, lookup_38, 15, 14},
   {&martletpb__credential_receipt__descriptor, fields_39, lookup_39, 3, 2},
   {&martletpb__credential_table__descriptor, fields_40, lookup_40, 8, 7},

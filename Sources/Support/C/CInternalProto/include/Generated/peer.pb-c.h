@@ -218,11 +218,12 @@ struct  Martletpb__ClusterStateResponse
   Martletpb__HolderReport *holder_report;
   size_t n_near_peer_ids;
   uint64_t *near_peer_ids;
+  int64_t memory_limit_bytes;
   protobuf_c_boolean requires_encryption;
 };
 #define MARTLETPB__CLUSTER_STATE_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__cluster_state_response__descriptor) \
-    , 0, 0, {0,NULL}, {0,NULL}, 0,NULL, 0,NULL, 0, 0, 0, NULL, 0,NULL, NULL, 0,NULL, 0 }
+    , 0, 0, {0,NULL}, {0,NULL}, 0,NULL, 0,NULL, 0, 0, 0, NULL, 0,NULL, NULL, 0,NULL, 0, 0 }
 
 
 struct  Martletpb__MemberLocation
