@@ -4,11 +4,8 @@ import pathlib
 
 import pytest
 
-from machine import ROOT
+from inside import BIN, run
 from harness import martlet_binary
-
-BIN = "/usr/lib/martlet"
-TEST_SECONDS = 3600
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -17,18 +14,6 @@ def programs(machine):
     machine.run("apt-get update -q && apt-get install -q -y --no-install-recommends ./martlet.deb")
     machine.send(pathlib.Path(martlet_binary()).parent / "martlet-sim", f"{BIN}/martlet-sim")
     machine.run(f"chmod +x {BIN}/martlet-sim")
-
-
-def run(machine, tests: str, **environment) -> None:
-    """Runs tests of Tests/crosslang in the machine, all of which must pass, none be skipped."""
-    environment |= {"MARTLET_BIN_DIR": BIN, "LD_LIBRARY_PATH": BIN,
-                    "PYTHONPATH": f"{ROOT}/.build/vm/python", "PYTHONDONTWRITEBYTECODE": "1"}
-    words = " ".join(f"{name}={value}" for name, value in environment.items())
-    done = machine.run(f"cd {ROOT} && {words} python3 -m pytest -q -s -rs -p no:cacheprovider "
-                       f"Tests/crosslang/{tests}", check=False, timeout=TEST_SECONDS)
-    print(done.stdout)
-    assert done.returncode == 0, f"{done.stdout}{done.stderr}"
-    assert " skipped" not in done.stdout
 
 
 @pytest.mark.parametrize("count", [10_000, 25_000])

@@ -1,9 +1,10 @@
-"""Limits one server's memory and read IOPS, with version 1 of cgroups.
+"""Limits one server's memory, processors and read IOPS, with either version of cgroups.
 
-Each group is a new child of the benchmark's own group, so the limits of that group still apply.
+Each group is created as near to the caller's own group as the version allows, so the limits above it still apply.
 """
 
 import contextlib
+import errno
 import os
 import pathlib
 import tempfile
@@ -12,24 +13,56 @@ from collections.abc import Iterator
 
 from conditions.errors import Unsupported
 
+MOUNT = pathlib.Path("/sys/fs/cgroup")
+IS_UNIFIED = (MOUNT / "cgroup.controllers").exists()
+MEMORY_FILE = "memory.max" if IS_UNIFIED else "memory.limit_in_bytes"
+PERIOD_MICROSECONDS = 100_000
 REMOVAL_SECONDS = 30
+DELEGATION_ATTEMPTS = 100
+
+
+def group_of(pid: int | str, controller: str) -> pathlib.Path:
+    """`controller` has its name in version 1."""
+    for line in pathlib.Path(f"/proc/{pid}/cgroup").read_text().splitlines():
+        _, names, path = line.split(":", 2)
+        if ("" if IS_UNIFIED else controller) in names.split(","):
+            return (MOUNT if IS_UNIFIED else MOUNT / controller) / path.lstrip("/")
+    raise Unsupported(f"no cgroup has the controller {controller}")
+
+
+def unified_parent(controller: str) -> pathlib.Path:
+    """The nearest group whose children can have the controller. In version 2, such a group has no processes of its own."""
+    own = group_of("self", controller)
+    for group in (own, *own.parents):
+        if group.is_relative_to(MOUNT) and controller in (group / "cgroup.subtree_control").read_text().split():
+            return group
+    # The top group of a container has its processes, which must move into a child first.
+    for _ in range(DELEGATION_ATTEMPTS):
+        try:
+            (MOUNT / "cgroup.subtree_control").write_text(f"+{controller}")
+            return MOUNT
+        except OSError as error:
+            if error.errno != errno.EBUSY:
+                raise
+        (MOUNT / "init").mkdir(exist_ok=True)
+        for pid in (MOUNT / "cgroup.procs").read_text().split():
+            with contextlib.suppress(ProcessLookupError):
+                (MOUNT / "init/cgroup.procs").write_text(pid)
+    raise Unsupported(f"the processes of {MOUNT} do not leave it")
 
 
 @contextlib.contextmanager
-def child_group(controller: str, setting: str, value: str) -> Iterator[pathlib.Path]:
+def child_group(controller: str, settings: dict[str, str]) -> Iterator[pathlib.Path]:
     """Its processes must have been stopped when the block ends."""
-    own = {name: path for line in pathlib.Path("/proc/self/cgroup").read_text().splitlines()
-           for _, names, path in [line.split(":", 2)] for name in names.split(",")}
-    if controller not in own:
-        raise Unsupported(f"no {controller} controller of cgroup v1")
     with contextlib.ExitStack() as stack:
         try:
-            group = pathlib.Path(tempfile.mkdtemp(
-                prefix="martlet-bench-", dir=f"/sys/fs/cgroup/{controller}{own[controller]}"))
+            parent = unified_parent(controller) if IS_UNIFIED else group_of("self", controller)
+            group = pathlib.Path(tempfile.mkdtemp(prefix="martlet-bench-", dir=parent))
             stack.callback(remove, group)
-            (group / setting).write_text(value)
+            for name, value in settings.items():
+                (group / name).write_text(value)
         except OSError as error:
-            raise Unsupported(f"cannot set {setting} in a new cgroup: {error.strerror}") from error
+            raise Unsupported(f"cannot make a cgroup with the controller {controller}: {error}") from error
         yield group
 
 
@@ -40,9 +73,19 @@ def remove(group: pathlib.Path) -> None:
     group.rmdir()
 
 
-def memory_limit(limit_bytes: int) -> contextlib.AbstractContextManager[pathlib.Path]:
-    """The limit includes the page cache."""
-    return child_group("memory", "memory.limit_in_bytes", str(limit_bytes))
+@contextlib.contextmanager
+def memory_limit(limit_bytes: int) -> Iterator[pathlib.Path]:
+    """The limit includes the page cache. Swap would hide a process that exceeds it."""
+    with child_group("memory", {MEMORY_FILE: str(limit_bytes)}) as group:
+        swap = group / ("memory.swap.max" if IS_UNIFIED else "memory.swappiness")
+        if swap.exists():
+            swap.write_text("0")
+        yield group
+
+
+def processor_limit(count: float) -> contextlib.AbstractContextManager[pathlib.Path]:
+    quota = int(count * PERIOD_MICROSECONDS)
+    return child_group("cpu", {"cpu.max": f"{quota} {PERIOD_MICROSECONDS}"} if IS_UNIFIED else {"cpu.cfs_quota_us": str(quota)})
 
 
 def read_limit(directory: str, iops: int) -> contextlib.AbstractContextManager[pathlib.Path]:
@@ -51,9 +94,10 @@ def read_limit(directory: str, iops: int) -> contextlib.AbstractContextManager[p
     device = pathlib.Path(f"/sys/dev/block/{os.major(number)}:{os.minor(number)}").resolve()
     if not device.exists():
         raise Unsupported(f"{directory} is not on a block device")
-    disk = device.parent if (device / "partition").exists() else device
-    return child_group("blkio", "blkio.throttle.read_iops_device",
-                       f"{(disk / 'dev').read_text().strip()} {iops}")
+    disk = ((device.parent if (device / "partition").exists() else device) / "dev").read_text().strip()
+    if IS_UNIFIED:
+        return child_group("io", {"io.max": f"{disk} riops={iops}"})
+    return child_group("blkio", {"blkio.throttle.read_iops_device": f"{disk} {iops}"})
 
 
 def joining(group: pathlib.Path) -> list[str]:

@@ -128,13 +128,14 @@ def large_store_mix(servers: Deployment) -> Figures:
 @contextlib.contextmanager
 def limited_reads(servers: Deployment) -> Iterator[None]:
     member = servers.members[0]
+    former = cgroups.group_of(member.pid, "blkio")
     with cgroups.read_limit(member.directory, READ_IOPS) as group:
         (group / "cgroup.procs").write_text(str(member.pid))
         try:
             yield
         finally:
             if member.is_running:
-                (group.parent / "cgroup.procs").write_text(str(member.pid))
+                (former / "cgroup.procs").write_text(str(member.pid))
 
 
 def cache_misses(servers: Deployment, prev_kv: bool = False) -> Figures:

@@ -1,6 +1,6 @@
 """Months of ordinary use in minutes: three managed members with default settings, a backup and a memory
 limit get ever new locks, queue entries, leases, users, logins, connections, watches and v2 keys, with
-pile-ups, mass deletions and restarts. What the members hold must level off. Needs root and cgroup v1."""
+pile-ups, mass deletions and restarts. What the members hold must level off."""
 
 import contextlib
 import dataclasses
@@ -21,7 +21,7 @@ from support.memory_limit import LIMIT_BYTES, confine, nested_group
 
 api = fixtures.api
 
-pytestmark = [pytest.mark.root, pytest.mark.exhaustive, pytest.mark.seeded, pytest.mark.may_skip("cgroup")]
+pytestmark = [pytest.mark.root, pytest.mark.exhaustive, pytest.mark.seeded]
 
 # The work of one round.
 QUEUE_ENTRIES = 20 << 10

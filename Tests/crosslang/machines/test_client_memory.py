@@ -19,7 +19,7 @@ from support.memory_limit import LIMIT_BYTES, confine, nested_group
 from support.status import Operator
 from support.unlinted import DATA, RawClient, frame
 
-pytestmark = [pytest.mark.exhaustive, pytest.mark.root, pytest.mark.may_skip("cgroup")]
+pytestmark = [pytest.mark.exhaustive, pytest.mark.root]
 
 MEGABYTE = 1_000_000
 JSON_WATCH = json.dumps({"create_request": {"key": base64.b64encode(b"k").decode()}}).encode()

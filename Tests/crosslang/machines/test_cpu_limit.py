@@ -1,21 +1,16 @@
-"""A member sizes its thread pools by the CPU limit of its cgroup. Needs root and cgroup v1."""
+"""A member sizes its thread pools by the CPU limit of its cgroup."""
 
 import contextlib
 import os
 import pathlib
-import sys
 
 import pytest
 from cluster_load import eventually
-from harness import ROOT, Member
+from harness import Member
+from support.memory_limit import cgroups, confine
 
-sys.path.append(str(ROOT / "Tests/compare"))
-from conditions import cgroups
-from conditions.errors import Unsupported
+pytestmark = pytest.mark.root
 
-pytestmark = [pytest.mark.root, pytest.mark.may_skip("cgroup")]
-
-PERIOD_MICROSECONDS = 100_000
 PROCESSORS = len(os.sched_getaffinity(0))
 
 
@@ -30,16 +25,10 @@ def hashing_threads(member: Member) -> int:
 @pytest.mark.parametrize(("limit", "threads"), [(0.9, 1), (1.5, 2), (PROCESSORS + 6, PROCESSORS)])
 def test_threads_follow_the_limit_of_the_parent_cgroup(limit, threads):
     with contextlib.ExitStack() as stack:
-        quota = str(int(limit * PERIOD_MICROSECONDS))
-        try:
-            group = stack.enter_context(cgroups.child_group("cpu", "cpu.cfs_quota_us", quota)) / "member"
-        except Unsupported as error:
-            pytest.skip(str(error))
+        group = stack.enter_context(cgroups.processor_limit(limit)) / "member"
         group.mkdir()
         stack.callback(cgroups.remove, group)
-        member = Member("martlet")
-        member.command = lambda command=member.command: [*cgroups.joining(group), *command()]
-        stack.enter_context(member)
+        member = stack.enter_context(confine(Member("martlet"), group))
         # A thread sets its name when it first runs.
         eventually("the threads", lambda: hashing_threads(member) >= threads)
         assert hashing_threads(member) == threads

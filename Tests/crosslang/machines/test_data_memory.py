@@ -1,4 +1,4 @@
-"""Keys and their history never take a member beyond its memory limit. Needs root and cgroup v1."""
+"""Keys and their history never take a member beyond its memory limit."""
 
 import concurrent.futures
 import contextlib
@@ -15,79 +15,16 @@ from harness import STEADY, Cluster, Member
 from member_tools import wait_for_log
 from semantics import CHANNEL_OPTIONS
 from support import bulk, v2
-from support.bulk import field
 from support.fixtures import api  # noqa: F401
-from support.lagging import is_not_executed
+from support.key_load import FLAG, FULL, MIB, Writer, churn, execute, fill
 from support.leadership import lead
-from support.memory_limit import confine, nested_group
+from support.memory_limit import SMALLER_PEER, confine, nested_group, state_limit
 from support.status import Operator, Step
 
-pytestmark = [pytest.mark.root, pytest.mark.may_skip("cgroup")]
+pytestmark = pytest.mark.slow
 
-MIB = 1 << 20
-FLAGS = ["--max-txn-ops=2000", STEADY]
+FLAGS = [FLAG, STEADY]
 SPACE = [*FLAGS, "--auto-compaction-mode=space"]
-WRITER_COUNT = 4
-FULL = "database space exceeded"
-
-
-def execute(call, request):
-    """Repeats a request while the member rejects it because it has too many entries to apply."""
-    while True:
-        try:
-            return call(request, timeout=60, wait_for_ready=True)
-        except grpc.RpcError as error:
-            if "too many requests" not in error.details() and not is_not_executed(error):
-                raise
-        time.sleep(0.1)
-
-
-class Writer:
-    """Puts ever new keys in transactions, which it encodes itself to keep up with the member."""
-
-    def __init__(self, channel: grpc.Channel, name: int, key_bytes: int):
-        self.call = channel.unary_unary("/etcdserverpb.KV/Txn")
-        self.name, self.key_bytes = name, key_bytes
-        self.key_count = min(1000, 200_000 // key_bytes)
-        self.suffixes = [(b"%04d" % number).ljust(key_bytes - 16, b"x") for number in range(self.key_count)]
-        self.framing = field(2, field(2, field(1, bytes(key_bytes))))[:-key_bytes]
-        self.batch = 0
-
-    def prefix(self, batch: int) -> bytes:
-        return b"k/%02d/%010d/" % (self.name, batch)
-
-    def write(self, deletes: bool) -> None:
-        """With `deletes`, the keys of the previous transaction go."""
-        self.batch += 1
-        head = self.framing + self.prefix(self.batch)
-        request = head + head.join(self.suffixes)
-        if deletes:
-            request += field(2, field(3, field(1, self.prefix(0)) + field(2, self.prefix(self.batch))))
-        execute(self.call, request)
-
-
-def churn(api: API, members: list[Member], key_bytes: int, key_count: int) -> None:  # noqa: F811
-    """Creates and deletes keys. No write may fail."""
-    def run(name: int) -> None:
-        with api.patient(members[name % len(members)]) as channel:
-            writer = Writer(channel, name, key_bytes)
-            for _ in range(key_count // WRITER_COUNT // writer.key_count):
-                writer.write(deletes=True)
-    with concurrent.futures.ThreadPoolExecutor(WRITER_COUNT) as pool:
-        list(pool.map(run, range(WRITER_COUNT)))
-
-
-def fill(api: API, members: list[Member], key_bytes: int, deletes: bool = False) -> list[str]:  # noqa: F811
-    """Writes until each writer is rejected, and returns the errors."""
-    def run(name: int) -> str:
-        with api.patient(members[name % len(members)]) as channel, pytest.raises(grpc.RpcError) as rejection:
-            writer = Writer(channel, name, key_bytes)
-            for _ in range(1024 * MIB // key_bytes // writer.key_count):
-                writer.write(deletes)
-        assert FULL in rejection.value.details()
-        return rejection.value.details()
-    with concurrent.futures.ThreadPoolExecutor(WRITER_COUNT) as pool:
-        return list(pool.map(run, range(WRITER_COUNT)))
 
 
 @contextlib.contextmanager
@@ -98,6 +35,11 @@ def limited(cluster: Cluster, mebibytes: list[int | None]) -> Iterator[Cluster]:
                 confine(member, stack.enter_context(nested_group(limit * MIB)))
         yield stack.enter_context(cluster)
         assert [member.process.poll() for member in cluster.members] == [None] * len(mebibytes)
+
+
+def wait_until_known(others: list[Member]) -> None:
+    for member in others:
+        wait_for_log(member, SMALLER_PEER)
 
 
 def delete_all(api: API, member: Member) -> int:  # noqa: F811
@@ -155,6 +97,7 @@ def delete_all_under_watchers(api: API, members: list[Member], count: int) -> in
     pytest.param(1024, 48, 30_000_000, marks=pytest.mark.long),
 ])
 @pytest.mark.exhaustive
+@pytest.mark.root
 def test_short_lived_keys(api, mebibytes, key_bytes, key_count):  # noqa: F811
     with limited(Cluster("martlet", size=1, flags=SPACE), [mebibytes]) as cluster:
         member, = cluster.members
@@ -168,14 +111,14 @@ def test_short_lived_keys(api, mebibytes, key_bytes, key_count):  # noqa: F811
 
 
 @pytest.mark.exhaustive
+@pytest.mark.root
 def test_the_member_with_the_least_memory_decides(api):  # noqa: F811
     """It is a follower, and no client writes there."""
     cluster = Cluster("martlet", flags=SPACE)
     *others, small = cluster.members
     with limited(cluster, [None, None, 128]):
         lead(api, cluster, others[0])
-        # The leader asks for the limits every second.
-        time.sleep(3)
+        wait_until_known(others)
         churn(api, others, 2000, 70_000)
         assert "NOSPACE" not in small.whole_log()
         fill(api, others, 2000)
@@ -188,6 +131,7 @@ def test_the_member_with_the_least_memory_decides(api):  # noqa: F811
 
 
 @pytest.mark.exhaustive
+@pytest.mark.root
 def test_a_small_follower_that_stalls_again_and_again(api):  # noqa: F811
     """It catches up by snapshots that follow each other at once, and by bursts of entries."""
     cluster = Cluster("martlet", flags=SPACE)
@@ -200,8 +144,7 @@ def test_a_small_follower_that_stalls_again_and_again(api):  # noqa: F811
 
     with limited(cluster, [None, None, 128]), concurrent.futures.ThreadPoolExecutor(1) as pool:
         lead(api, cluster, others[0])
-        # The leader asks for the limits every second.
-        time.sleep(3)
+        wait_until_known(others)
         writing = pool.submit(write)
         while not writing.done():
             small.process.send_signal(signal.SIGSTOP)
@@ -213,13 +156,13 @@ def test_a_small_follower_that_stalls_again_and_again(api):  # noqa: F811
 
 
 @pytest.mark.exhaustive
+@pytest.mark.root
 def test_the_data_fits_a_member_that_is_down(api):  # noqa: F811
     cluster = Cluster("martlet", flags=SPACE)
     *others, small = cluster.members
     with limited(cluster, [None, None, 128]):
         lead(api, cluster, others[0])
-        # The leader asks for the limits every second.
-        time.sleep(6)
+        wait_until_known(others)
         small.kill()
         churn(api, others, 2000, 100_000)
         assert any("another member's memory" in error for error in fill(api, others, 2000))
@@ -233,9 +176,8 @@ def test_the_data_fits_a_member_that_is_down(api):  # noqa: F811
 def test_the_removal_of_a_full_member_ends_its_alarm(api):  # noqa: F811
     cluster = Cluster("martlet", flags=SPACE)
     *others, small = cluster.members
-    with nested_group() as group, contextlib.ExitStack() as stack:
-        confine(small, group)
-        stack.enter_context(cluster)
+    state_limit(small)
+    with cluster:
         fill(api, [small], 2000)
         Operator(small).wait_for_problem("NOSPACE", "more memory")
         request = api.pb.MemberRemoveRequest(ID=status(api, small).header.member_id)
@@ -247,12 +189,14 @@ def test_the_removal_of_a_full_member_ends_its_alarm(api):  # noqa: F811
 
 
 @pytest.mark.parametrize(("limits", "key_bytes", "live_mebibytes", "watcher_count"), [
-    pytest.param([128], 48, 71, 2, marks=pytest.mark.exhaustive),
+    pytest.param([128], 48, 71, 2, marks=pytest.mark.exhaustive, id="single-128"),
+    pytest.param([256], 48, 166, 2, marks=pytest.mark.exhaustive, id="single-256"),
     pytest.param([256] * 3, 48, 166, 20, marks=pytest.mark.long),
     pytest.param([256] * 3, 1000, 176, 20, marks=pytest.mark.long),
     pytest.param([512], 48, 360, 1, marks=pytest.mark.long),
     pytest.param([1024], 48, 750, 1, marks=pytest.mark.long),
 ])
+@pytest.mark.root
 def test_full_members_recover_after_a_deletion(api, limits, key_bytes, live_mebibytes, watcher_count):  # noqa: F811
     with limited(Cluster("martlet", size=len(limits), flags=SPACE), limits) as cluster:
         operator = Operator(cluster)
@@ -271,8 +215,7 @@ def test_full_members_recover_after_a_deletion(api, limits, key_bytes, live_mebi
 
 @pytest.mark.exhaustive
 def test_history_that_the_owner_does_not_compact(api):  # noqa: F811
-    with limited(Cluster("martlet", size=1, flags=FLAGS), [128]) as cluster:
-        member, = cluster.members
+    with state_limit(Member("martlet", FLAGS)) as member:
         fill(api, [member], 2000, deletes=True)
         eventually("a warning", lambda: "a compaction would free memory" in member.whole_log())
         member.kill()
@@ -285,6 +228,7 @@ def test_history_that_the_owner_does_not_compact(api):  # noqa: F811
 
 
 @pytest.mark.exhaustive
+@pytest.mark.root
 def test_v2_listings_at_a_full_member(api):  # noqa: F811
     with limited(Cluster("martlet", size=1, flags=[*SPACE, "--enable-v2"]), [128]) as cluster:
         member, = cluster.members
@@ -298,8 +242,7 @@ def test_v2_listings_at_a_full_member(api):  # noqa: F811
 
 
 def test_roles_have_a_share_of_the_memory(api):  # noqa: F811
-    with limited(Cluster("martlet", size=1, flags=FLAGS), [128]) as cluster:
-        member, = cluster.members
+    with state_limit(Member("martlet", FLAGS)) as member:
         names = [f"{number:03d}".ljust(MIB // 2, "x") for number in range(300)]
         with api.patient(member) as channel:
             auth = api.grpc.AuthStub(channel)
@@ -315,6 +258,7 @@ def test_roles_have_a_share_of_the_memory(api):  # noqa: F811
 
 
 @pytest.mark.long
+@pytest.mark.root
 def test_a_directory_that_has_outgrown_a_new_limit(api):  # noqa: F811
     """The member writes without a limit, until the index of its history alone would fill 128 MiB."""
     with nested_group() as group, contextlib.closing(Member("martlet", SPACE)) as member:
@@ -334,11 +278,11 @@ def test_a_directory_that_has_outgrown_a_new_limit(api):  # noqa: F811
 def test_a_start_that_nears_the_limit_says_so(api):  # noqa: F811
     """The kernel gives no reason in the log when it kills the member."""
     warning = "loading the keys has taken three quarters of the memory limit"
-    with nested_group() as group, Member("martlet", [bulk.FLAG]) as member:
+    with Member("martlet", [bulk.FLAG]) as member:
         with api.patient(member) as channel:
             bulk.fill(channel, 150_000, 1000, 8)
         member.stop()
         member.start().stop()
         assert warning not in member.whole_log()
-        confine(member, group).start(wait=False)
+        state_limit(member).start(wait=False)
         wait_for_log(member, warning)

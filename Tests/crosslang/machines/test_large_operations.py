@@ -1,4 +1,4 @@
-"""Operations on all keys of a member in a cgroup of 128 MiB. Needs root and cgroup v1."""
+"""Operations on all keys of a member in a cgroup of 128 MiB."""
 
 import contextlib
 import os
@@ -15,7 +15,7 @@ from semantics import CHANNEL_OPTIONS
 from support import bulk, fixtures, unlinted
 from support.memory_limit import confine, nested_group
 
-pytestmark = [pytest.mark.root, pytest.mark.may_skip("cgroup")]
+pytestmark = pytest.mark.root
 
 api = fixtures.api
 small_disk = unlinted.small_disk

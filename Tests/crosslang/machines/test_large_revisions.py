@@ -1,4 +1,4 @@
-"""Watches get a revision that is larger than the member's memory. Needs root and cgroup v1."""
+"""Watches get a revision that is larger than the member's memory."""
 
 import contextlib
 from collections.abc import Iterator
@@ -8,7 +8,7 @@ import pytest
 from semantics import Server, WatchStream, prefix_end, wait_until
 from support.memory_limit import confine, nested_group
 
-pytestmark = [pytest.mark.root, pytest.mark.may_skip("cgroup")]
+pytestmark = pytest.mark.root
 
 PREFIX = b"key/"
 END = prefix_end(PREFIX)

@@ -1,5 +1,5 @@
 """A member with 128 MiB serves revisions and lists that exceed its free memory through the JSON and v2 APIs,
-and the keys of a large lease. Needs root and cgroup v1."""
+and the keys of a large lease."""
 
 import base64
 import concurrent.futures
@@ -15,7 +15,7 @@ from semantics import Server, prefix_end
 from support import v2
 from support.memory_limit import confine, nested_group
 
-pytestmark = [pytest.mark.root, pytest.mark.may_skip("cgroup")]
+pytestmark = pytest.mark.root
 
 VALUE = b"v" * 100_000
 COUNT = 700

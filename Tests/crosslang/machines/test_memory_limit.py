@@ -1,4 +1,4 @@
-"""A member in a cgroup of 128 MiB survives an outage of the backup's target. Needs root and cgroup v1."""
+"""A member in a cgroup of 128 MiB survives an outage of the backup's target."""
 
 import concurrent.futures
 import contextlib
@@ -14,7 +14,7 @@ from member_tools import succeed, wait_for_log
 from support.fixtures import api  # noqa: F401
 from support.memory_limit import confine, nested_group
 
-pytestmark = [pytest.mark.exhaustive, pytest.mark.root, pytest.mark.may_skip("cgroup")]
+pytestmark = [pytest.mark.exhaustive, pytest.mark.root]
 
 VALUE_BYTES = 64 << 10
 

@@ -8,7 +8,7 @@ import pytest
 from harness import ROOT, Member, etcdctl, martlet_binary
 from semantics import Server, WatchStream
 from support import preload
-from support.memory_limit import confine, nested_group
+from support.memory_limit import state_limit
 
 pytestmark = pytest.mark.slow
 
@@ -32,14 +32,12 @@ def test_another_lmdb_is_refused_and_nothing_changes():
         assert etcdctl(member.start(), "get", "k").stdout == "k\nv\n"
 
 
-@pytest.mark.root
 @pytest.mark.exhaustive
-@pytest.mark.may_skip("cgroup")
 def test_many_processors_do_not_lower_the_capacity(stubs):
     server = Server("martlet")
     prefix = preload.words(ROOT / "Tests/systems/processors.c")
     server.command = lambda command=server.command: [*prefix, *command()]
-    with nested_group(512 << 20) as group, confine(server, group), WatchStream(server) as stream:
+    with state_limit(server, 512 << 20), WatchStream(server) as stream:
         names = [path.read_text() for path in pathlib.Path(f"/proc/{server.process.pid}/task").glob("*/comm")]
         assert sum(name.startswith("martlet-hash") for name in names) <= 4
         for number in range(20_000):

@@ -1,4 +1,4 @@
-"""A gRPC proxy with 128 MiB rejects what it cannot hold, and goes on serving. Needs root and cgroup v1."""
+"""A gRPC proxy with 128 MiB rejects what it cannot hold, and goes on serving."""
 
 import concurrent.futures
 import contextlib
@@ -11,9 +11,9 @@ from cluster_load import eventually
 from semantics import Server
 from sidecars import Sidecar
 from support import bulk
-from support.memory_limit import cgroups, nested_group
+from support.memory_limit import LIMIT_BYTES, cgroups, nested_group, resize
 
-pytestmark = [pytest.mark.root, pytest.mark.may_skip("cgroup"), pytest.mark.exhaustive]
+pytestmark = [pytest.mark.root, pytest.mark.exhaustive]
 
 
 @pytest.fixture
@@ -83,6 +83,26 @@ def test_large_responses(server):
         list(pool.map(is_served, range(32)))
         assert [read(server, proxy, 400) for _ in range(3)] == [400] * 3
         assert set(pool.map(lambda _: read(server, proxy, 10), range(64))) == {10}
+
+
+def test_the_flag_states_the_limit(server):
+    fill(server, 700, 100_000)
+    with Sidecar("martlet", "grpc-proxy", [f"--endpoints={server.endpoint}", f"--memory-limit-bytes={LIMIT_BYTES}"]) as proxy:
+        with pytest.raises(grpc.RpcError, match="larger than max"):
+            read(server, proxy)
+        assert read(server, proxy, 100) == 100
+
+
+def test_a_limit_that_falls(server):
+    fill(server, 1500, 100_000)
+    with nested_group(8 * LIMIT_BYTES) as group, Sidecar("martlet", "grpc-proxy", [f"--endpoints={server.endpoint}"],
+                                                         prefix=cgroups.joining(group)) as proxy:
+        resize(group, LIMIT_BYTES)
+        proxy.wait_for_log("the memory limit has changed")
+        with pytest.raises(grpc.RpcError):
+            read(server, proxy)
+        assert eventually("a smaller read", lambda: read(server, proxy, 100)) == 100
+        assert proxy.process.poll() is None, "the proxy was killed"
 
 
 def test_a_response_of_many_pairs_in_a_namespace(server):

@@ -1,31 +1,42 @@
-"""Runs members in a cgroup, by default of 128 MiB. Needs root and cgroup v1."""
+"""Limits the memory of members, by default to 128 MiB.
+
+A test of what a member decides states the limit with the flag. A test that a member survives needs the kernel to kill it, and so
+needs root for a cgroup. It fails where it cannot make one.
+"""
 
 import contextlib
 import pathlib
 import sys
 from collections.abc import Iterator
 
-import pytest
 from harness import ROOT, Member
 
 sys.path.append(str(ROOT / "Tests/compare"))
 from conditions import cgroups
-from conditions.errors import Unsupported
 
 LIMIT_BYTES = 128 << 20
+# What a member logs when it learns the limit of a smaller peer.
+SMALLER_PEER = "a peer has less memory than this member"
+
+
+def state_limit(member: Member, limit_bytes: int = LIMIT_BYTES) -> Member:
+    member.flags = [*member.flags, f"--memory-limit-bytes={limit_bytes}"]
+    return member
 
 
 @contextlib.contextmanager
 def nested_group(limit_bytes: int = LIMIT_BYTES) -> Iterator[pathlib.Path]:
     """A cgroup whose parent has the limit."""
-    with contextlib.ExitStack() as stack:
-        try:
-            child = stack.enter_context(cgroups.memory_limit(limit_bytes)) / "member"
-        except Unsupported as error:
-            pytest.skip(str(error))
+    with cgroups.memory_limit(limit_bytes) as parent, contextlib.ExitStack() as stack:
+        child = parent / "member"
         child.mkdir()
         stack.callback(cgroups.remove, child)
         yield child
+
+
+def resize(group: pathlib.Path, limit_bytes: int) -> None:
+    """Changes the limit of a `nested_group`."""
+    (group.parent / cgroups.MEMORY_FILE).write_text(str(limit_bytes))
 
 
 def confine(member: Member, group: pathlib.Path) -> Member:
