@@ -159,7 +159,8 @@ final class PeerNode: Sendable {
     if bytes <= 0 {
       guard shared.withLock({ $0.reportedSince }) != since else { return }
       let report: Martletpb.MemberReport? = try? await call(timeout: timeout) {
-        client, options throws(RPCError) in
+        client,
+        options throws(RPCError) in
         try await client.report(Martletpb.MemberReportRequest(), options: options)
       }
       guard let report else { return }

@@ -310,7 +310,9 @@ package final class PeerTransport: Sendable {
   private func publishMemoryLimits() {
     let (nodes, former) = state.withLock { ($0.nodes, $0.memoryLimits) }
     // A peer with a new address has a new node.
-    let limits: [MemberID: Int] = nodes.compactMapValues { $0.memoryLimitBytes ?? former[$0.peer.id] }
+    let limits: [MemberID: Int] = nodes.compactMapValues {
+      $0.memoryLimitBytes ?? former[$0.peer.id]
+    }
     guard limits != former else { return }
     state.withLock { $0.memoryLimits = limits }
     handlers.memoryLimits(limits)
