@@ -117,6 +117,26 @@ struct MemoryAccountTests {
     #expect(small.account.historyBytes > SmallMember.bytesMax / 8, "the newer history stays")
   }
 
+  /// The keys of all rounds together exceed the limit, and none fits into the gap of an earlier one.
+  @Test func writesContinueWhileEverLongerKeysAreThinnedOut() throws {
+    let small = try SmallMember(quotaBytes: nil)
+    for round in 0..<8 {
+      let prefix = String(repeating: "k", count: 150 + 8 * round)
+      for first in stride(from: 0, to: 1000, by: 100) { small.put(prefix, first: first) }
+      let deletions: [Etcdserverpb.RequestOp] = stride(from: 1_000_000, to: 1_001_000, by: 10).map {
+        let key = Array("\(prefix)/\($0 + 1)".utf8)
+        let end = Array("\(prefix)/\($0 + 10)".utf8)
+        return .init(request: .requestDeleteRange(.init(key: key, rangeEnd: end)))
+      }
+      small.apply(.txn, Etcdserverpb.TxnRequest(success: deletions))
+      small.apply(.put, Etcdserverpb.PutRequest(key: [1]))
+      small.compact()
+      #expect(!small.account.isFull && !small.account.isNearCeiling)
+    }
+    #expect(small.store.statistics.keys == 801)
+    #expect(small.account.bytesReserved < SmallMember.bytesMax / 3)
+  }
+
   @Test func aLeaderCompactsForThePeersThatCanHoldTheLiveKeys() throws {
     let small = try SmallMember(bytesMax: 1 << 30)
     small.member.machine.notePeerMemory([
