@@ -3,7 +3,7 @@ import MartletBase
 import MartletRaft
 import MartletReplica
 
-// A graceful stop, in the steps of `EmbeddedMember.stop`. The member keeps serving during all of them.
+// A graceful stop, in the steps of `RunningMember.stop`. The member keeps serving during all of them.
 extension SimulatedMember {
   func stopGracefully(restartAfter pause: UInt64) {
     guard !isStopping else { return }
