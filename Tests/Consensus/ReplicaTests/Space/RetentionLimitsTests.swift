@@ -1,3 +1,4 @@
+import MartletBase
 import MartletMVCC
 import MartletReplica
 import MartletStorage
