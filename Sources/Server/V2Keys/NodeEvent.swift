@@ -57,7 +57,7 @@ extension KeyLayout {
       }
       var node = put.shown
       node.modifiedIndex = revision
-      // A directory may have come into the place of a file.
+      // A directory may have replaced a file.
       let replaced = previous ?? deletions.first { $0.path == put.path }
       let event = KeysEvent(
         action: action,

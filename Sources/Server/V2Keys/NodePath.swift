@@ -65,7 +65,7 @@ struct NodePath: Hashable, Sendable {
 
   var name: ArraySlice<UInt8> { bytes[nameStart...] }
 
-  /// The directory that the node is in; the root's is the root.
+  /// The parent directory. The root is its own parent.
   var parent: NodePath { NodePath(cleaned: Array(bytes.prefix(max(nameStart - 1, 0)))) }
 
   /// The number of components.

@@ -68,8 +68,7 @@ struct NodeWriter: Sendable {
     throw KeysError(.raftInternal, "etcdserver: too many requests")
   }
 
-  /// The number that an in-order name must be above to come behind all that is in its directory; 0 when nothing is
-  /// there from the name of `path` on.
+  /// The number that a new in-order name must exceed to sort last in its directory; 0 if neither `path` nor a later name exists.
   private func lastNumber(from path: NodePath) async throws(KeysError) -> Int64 {
     let span = OrderedNames.span(from: path, calls.layout)
     let request = Etcdserverpb.RangeRequest(

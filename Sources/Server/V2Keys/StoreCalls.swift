@@ -14,7 +14,7 @@ final class StoreCalls: Sendable {
   let historyReads: ReadQueue
   let parentWrites: ReadQueue
   let expirations = ExpirationSchedule()
-  /// Calls the member's services as root: what the user may do was looked at before.
+  /// Calls the member's services as root, because `V2Authorizer` has checked the user's permissions.
   let client: RPCClient
 
   init(host: any V2Host, _ client: RPCClient, layout: KeyLayout, operationsMax: Int) {
@@ -29,7 +29,7 @@ final class StoreCalls: Sendable {
     self.operationsMax = operationsMax
   }
 
-  /// Whether a user has a password.
+  /// Whether this is the user's password.
   func isRight(password: String, of name: String) async -> Bool {
     let request = Etcdserverpb.AuthenticateRequest(name: name, password: password)
     return (try? await AuthClient(client).authenticate(request)) != nil
@@ -61,7 +61,7 @@ final class StoreCalls: Sendable {
     client.unary("/etcdserverpb.KV/Txn", request) { done($0.mapError { KeysError($0) }) }
   }
 
-  /// A new lease; no shorter than the member allows.
+  /// Grants a lease. The member raises a TTL that is below its minimum.
   func grantLease(seconds: Int64) async throws(KeysError) -> (id: Int64, ttl: Int64) {
     let answer = try await Self.rethrowing { () async throws(RPCError) in
       try await LeaseClient(client).leaseGrant(Etcdserverpb.LeaseGrantRequest(ttl: seconds))
@@ -69,12 +69,12 @@ final class StoreCalls: Sendable {
     return (answer.id, answer.ttl)
   }
 
-  /// Ends a lease, and what is attached to it. One that is left, because this fails, ends by itself.
+  /// Revokes a lease, which deletes its keys. If this fails, the lease expires by itself.
   func revokeLease(_ id: Int64) async {
     _ = try? await LeaseClient(client).leaseRevoke(Etcdserverpb.LeaseRevokeRequest(id: id))
   }
 
-  /// Everything that happens to nodes from a revision on; from now on when it is 0. The responses need a
+  /// Watches all nodes from a revision on, or from now on if it is 0. The responses need a
   /// `RevisionAssembler`.
   func watch(
     from revision: Int64
