@@ -127,13 +127,11 @@ final class Compactor {
         pack(store, hasBegun: hasBegun, limit: limit) ? .packing(hasBegun: true) : .storage
     case .storage:
       if try deleteDropped(from: store.storage, quotaBytes: quotaBytes) { return true }
-      if work.packsAgain {
-        work.packsAgain = false
-        work.phase = .packing(hasBegun: false)
-        return true
-      }
       let pruner = OriginPruner(store, generation: work.generation, compacted: work.target)
-      return try pruner.step() || finish(store)
+      if try pruner.step() { return true }
+      guard work.packsAgain else { return finish(store) }
+      work.packsAgain = false
+      work.phase = .packing(hasBegun: false)
     }
     return true
   }
@@ -141,19 +139,18 @@ final class Compactor {
   /// Begins the next compaction, or else the next range compaction. Returns whether there is one.
   private func begin(_ store: Store) -> Bool {
     assert(work.dropped.isEmpty, "\(work.dropped.count) revisions were not handed to storage")
-    let target: Int64 = store.compactedRevision.rawValue
+    // An install changes the generation before the revisions. Without the lock, the target could be that of the replaced state.
+    store.lock.lockForReading()
+    defer { store.lock.unlock() }
+    let target: Int64 = store.compacted
     guard finished >= target else {
       work.target = target
       work.phase = .index(from: nil)
       return true
     }
-    store.lock.lockForReading()
-    let pending: RangeCompaction? = pendingRange(of: store)
-    let hasEarlierReads: Bool = pending.map(store.pins.delays) ?? false
-    store.lock.unlock()
-    guard let pending else { return false }
-    work.isWaiting = hasEarlierReads
-    guard !hasEarlierReads else { return true }
+    guard let pending = pendingRange(of: store) else { return false }
+    work.isWaiting = store.pins.delays(pending)
+    guard !work.isWaiting else { return true }
     work.target = finished
     work.phase = .range(pending, from: CompactionCursor(at: pending.key))
     return true
@@ -163,10 +160,7 @@ final class Compactor {
   private func finish(_ store: Store) -> Bool {
     store.lock.lockForReading()
     if isCurrent(store) {
-      precondition(
-        finished <= work.target && work.target <= store.compacted,
-        "compaction \(work.target) finishes after \(finished), in a store compacted to \(store.compacted)"
-      )
+      assert(finished <= work.target, "compaction \(work.target) finishes after \(finished)")
       finishedRevision.store(work.target, ordering: .releasing)
     }
     store.lock.unlock()
@@ -220,7 +214,6 @@ final class Compactor {
       store.lock.unlock()
       return nil
     }
-    precondition(revision <= store.current, "revision \(store.current) is compacted to \(revision)")
     let next: CompactionCursor? = store.index.compactStep(
       at: revision,
       from: cursor,
