@@ -8,6 +8,9 @@ struct Target: Sendable {
   /// What the server would refuse.
   private(set) var problems = FileProblems()
 
+  /// Each hint compares a name with all others.
+  private static let hintsMax: Int = 20
+
   /// `caller` is nil if it is unknown; every user with the role `root` is then spared.
   init(_ file: ClusterFile, present: ClusterState, prunes: Bool, caller: Name?) {
     state = present
@@ -77,16 +80,13 @@ struct Target: Sendable {
       }
     }
     // The cluster keeps the limit of a deleted user or role, but creates none.
-    for (subject, limit) in file.limits ?? [:] where present.limits[subject] == nil {
-      let owners = (user: state.users[subject.name], role: state.roles[subject.name])
-      if subject.kind == .user && owners.user == nil || subject.kind == .role && owners.role == nil
-      {
-        missing.append((subject, limit.line))
-      }
+    for (subject, limit) in file.limits ?? [:]
+    where present.limits[subject] == nil && !state.has(subject) {
+      missing.append((subject, limit.line))
     }
-    for (subject, lines) in Dictionary(grouping: missing, by: \.subject) {
-      let message: String = undefined(subject, present)
-      for (_, line) in lines { problems.add(message, line: line) }
+    missing.sort { ($0.line, $0.subject) < ($1.line, $1.subject) }
+    for (number, (subject, line)) in missing.enumerated() {
+      problems.add(undefined(subject, present, hints: number < Self.hintsMax), line: line)
     }
     if state.limits.count > LimitSubject.countMax, let line = file.limits?.values.map(\.line).max()
     {
@@ -94,15 +94,14 @@ struct Target: Sendable {
     }
   }
 
-  private func undefined(_ subject: LimitSubject, _ present: ClusterState) -> String {
-    func names(in state: ClusterState) -> [Name] {
-      subject.kind == .user ? Array(state.users.keys) : Array(state.roles.keys)
-    }
-    guard !names(in: present).contains(subject.name) else {
+  private func undefined(_ subject: LimitSubject, _ present: ClusterState, hints: Bool) -> String {
+    guard !present.has(subject) else {
       return "the \(subject) is not defined in this file, so --prune would delete it"
     }
-    let candidates: [String] = names(in: state).sorted().map(\.description)
+    guard hints else { return "the \(subject) is not defined." }
+    let names: [Name] =
+      subject.kind == .user ? state.users.keys.sorted() : state.roles.keys.sorted()
     return "the \(subject) is not defined."
-      + NearestName.hint(for: subject.name.description, among: candidates)
+      + NearestName.hint(for: subject.name.description, among: names.map(\.description))
   }
 }

@@ -16,6 +16,15 @@ package struct ClusterState: Equatable, Sendable {
     role == .root ? [.all: .readWrite] : roles[role] ?? [:]
   }
 
+  /// Whether the user or role exists. Every prefix does.
+  func has(_ subject: LimitSubject) -> Bool {
+    switch subject.kind {
+    case .prefix: true
+    case .role: roles[subject.name] != nil
+    case .user: users[subject.name] != nil
+    }
+  }
+
   /// A setting's value as people write it.
   static func text(ofSetting name: String, _ value: String) -> String {
     guard name.hasSuffix("-bytes"), let bytes = Int64(value), bytes > 0, "\(bytes)" == value

@@ -45,7 +45,7 @@ struct ApplyCommand {
     )
     let name: String = path == "-" ? "standard input" : path
     do {
-      let file = try ClusterFile(parsing: try text(of: path == "-" ? "/dev/stdin" : path, name))
+      let file = try ClusterFile(parsing: try text(of: path, name))
       let passwords: [Name: String] = try file.passwords(
         directory: path.lastIndex(of: "/").map { String(path[...$0]) } ?? "",
         environment: ProcessInfo.processInfo.environment
@@ -64,10 +64,14 @@ struct ApplyCommand {
     }
   }
 
-  private static func text(of path: String, _ name: String) throws(Failure) -> String {
-    do throws(EditedFile.Failure) {
-      return try EditedFile.text(of: try EditedFile.bytes(path, bytesMax: fileBytesMax))
-    } catch {
+  private static func text(of path: String, _ name: String) throws -> String {
+    do {
+      let bytes: [UInt8] =
+        path == "-"
+        ? try InputLines.all(bytesMax: fileBytesMax)
+        : try EditedFile.bytes(path, bytesMax: fileBytesMax)
+      return try EditedFile.text(of: bytes)
+    } catch let error as EditedFile.Failure {
       throw Failure(.invalidInput, "cannot read \(name): \(error)")
     }
   }
@@ -137,10 +141,11 @@ struct ApplyCommand {
     let review = try Review(file, present, passwords: verdicts, prunes: prunes, caller: caller)
     guard let step = review.plan.steps.first else { return }
     let cause: String =
-      if case .setPassword = step {
-        "a user who was created without a password cannot get one"
-      } else {
-        "somebody else may be changing the cluster; repeat the command"
+      switch step {
+      case .setPassword: "a user who was created without a password cannot get one"
+      case .limit:
+        "a member of an earlier release ignores some values; otherwise repeat the command"
+      default: "somebody else may be changing the cluster; repeat the command"
       }
     throw Failure(.error, "the plan was applied, but `\(step)` is still needed", detail: cause)
   }
