@@ -57,13 +57,13 @@ def test_the_first_missing_directory_is_found_at_every_level(member, name, depth
 
 
 def test_a_stored_path_beyond_the_limit_stays_usable(member):
-    name = "/" + "s" * 5000
-    path = name * 50 + "/file"
+    name = "/" + "s" * 1000
+    path = name * 120 + "/file"
     assert ask(member, "PUT", path, value="1")[0] == 400
-    write(member, name * 35, dir="true")
+    write(member, name * 85, dir="true")
     created = write(member, path, value="1")["modifiedIndex"]
     assert write(member, path, value="2", prevValue="1")["value"] == "2"
-    assert ask(member, "GET", name * 50)[1]["node"]["nodes"][0]["value"] == "2"
+    assert ask(member, "GET", name * 120)[1]["node"]["nodes"][0]["value"] == "2"
     event = ask(member, "GET", name, wait="true", recursive="true", waitIndex=created)[1]
     assert (event["action"], event["node"]["key"]) == ("set", path)
     watcher = http.client.HTTPConnection("127.0.0.1", member.port, timeout=120)
