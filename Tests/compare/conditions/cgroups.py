@@ -4,7 +4,6 @@ Each group is created as near to the caller's own group as the version allows, s
 """
 
 import contextlib
-import errno
 import os
 import pathlib
 import tempfile
@@ -18,7 +17,8 @@ IS_UNIFIED = (MOUNT / "cgroup.controllers").exists()
 MEMORY_FILE = "memory.max" if IS_UNIFIED else "memory.limit_in_bytes"
 PERIOD_MICROSECONDS = 100_000
 REMOVAL_SECONDS = 30
-DELEGATION_ATTEMPTS = 100
+# Processes may fork while they are moved.
+MOVE_ROUNDS = 10
 
 
 def group_of(pid: int | str, controller: str) -> pathlib.Path:
@@ -36,19 +36,15 @@ def unified_parent(controller: str) -> pathlib.Path:
     for group in (own, *own.parents):
         if group.is_relative_to(MOUNT) and controller in (group / "cgroup.subtree_control").read_text().split():
             return group
-    # The top group of a container has its processes, which must move into a child first.
-    for _ in range(DELEGATION_ATTEMPTS):
-        try:
-            (MOUNT / "cgroup.subtree_control").write_text(f"+{controller}")
-            return MOUNT
-        except OSError as error:
-            if error.errno != errno.EBUSY:
-                raise
+    # Only the machine's top group lacks that file. The processes in that of a container must move into a child first.
+    if (MOUNT / "cgroup.type").exists():
         (MOUNT / "init").mkdir(exist_ok=True)
-        for pid in (MOUNT / "cgroup.procs").read_text().split():
-            with contextlib.suppress(ProcessLookupError):
-                (MOUNT / "init/cgroup.procs").write_text(pid)
-    raise Unsupported(f"the processes of {MOUNT} do not leave it")
+        for _ in range(MOVE_ROUNDS):
+            for pid in (MOUNT / "cgroup.procs").read_text().split():
+                with contextlib.suppress(ProcessLookupError):
+                    (MOUNT / "init/cgroup.procs").write_text(pid)
+    (MOUNT / "cgroup.subtree_control").write_text(f"+{controller}")
+    return MOUNT
 
 
 @contextlib.contextmanager
