@@ -20,7 +20,7 @@ struct CallName: Hashable, Sendable, ExpressibleByStringLiteral {
     case "Election": "v3electionpb"
     case "Enrollment", "History", "Integrity", "Limits", "Load", "Members", "Reports", "Standby":
       "martletpb"
-    case "Credentials", "Mismatches", "Settings": "martletpb"
+    case "Credentials", "Mismatches", "Passwords", "Settings": "martletpb"
     default: "etcdserverpb"
     }
   }
