@@ -1,5 +1,6 @@
 import MartletAuth
 import MartletBase
+import MartletTestSupport
 import Testing
 
 @testable import MartletApply
@@ -7,17 +8,28 @@ import Testing
 /// The properties of `apply`, for random clusters and files. The steps of a stage arrive in any order, and the command may be
 /// killed after any of them.
 struct ConvergenceTests {
-  private static let seeds: Range<UInt64> = 0..<24
+  private static let seeds: Range<UInt64> = 0..<6
 
   @Test(arguments: seeds, [false, true])
   func pruningAndThenExportingGivesTheFileAfterAKillAtAnyStep(seed: UInt64, isEtcd: Bool) throws {
+    try checkKills(seed: seed, isEtcd: isEtcd)
+  }
+
+  @Test(.tags(.slow), arguments: UInt64(6)..<40, [false, true])
+  func pruningConvergesWithFurtherSeeds(seed: UInt64, isEtcd: Bool) throws {
+    try checkKills(seed: seed, isEtcd: isEtcd)
+  }
+
+  private func checkKills(seed: UInt64, isEtcd: Bool) throws {
     var random = RandomClusters(generator: SeededGenerator(seed: seed))
     let start: ModelCluster = try random.cluster(isEtcd: isEtcd)
     let text: String = Observation(state: random.state(isEtcd: isEtcd), isMartlet: !isEtcd).yaml
     let file: ClusterFile = try random.file(text)
 
     let killed: [ModelCluster] = try run(file, on: start, prunes: true, &random)
-    let kept: Set<String> = try rights(start).intersection(rights(killed[killed.count - 1]))
+    let kept: Set<ModelCluster.Right> = try rights(start).intersection(
+      rights(killed[killed.count - 1])
+    )
     for first in killed {
       let repeated: [ModelCluster] = try run(file, on: first, prunes: true, &random)
       let end: ModelCluster = repeated[repeated.count - 1]
@@ -38,7 +50,7 @@ struct ConvergenceTests {
 
     let states: [ModelCluster] = try run(file, on: start, prunes: false, &random)
     let end: ModelCluster = states[states.count - 1]
-    let kept: Set<String> = try rights(start).intersection(rights(end))
+    let kept: Set<ModelCluster.Right> = try rights(start).intersection(rights(end))
     for state in states { #expect(try kept.subtracting(rights(state)) == []) }
     let old: ClusterState = start.observation.state
     let new: ClusterState = end.observation.state
@@ -74,7 +86,7 @@ struct ConvergenceTests {
     return states
   }
 
-  private func rights(_ cluster: ModelCluster) throws -> Set<String> {
+  private func rights(_ cluster: ModelCluster) throws -> Set<ModelCluster.Right> {
     try cluster.rights(to: RandomClusters.keys)
   }
 }

@@ -9,6 +9,12 @@ struct ModelCluster {
     let step: Step
   }
 
+  enum Right: Hashable {
+    case administers(Name)
+    case reads(Name, [UInt8])
+    case writes(Name, [UInt8])
+  }
+
   /// Whether permissions change as in etcd, which can give a role duplicates.
   let isEtcd: Bool
   var auth = AuthState()
@@ -87,18 +93,18 @@ struct ModelCluster {
     try isEtcd ? auth.grantAsEtcd(permission, to: role) : auth.grant(permission, to: role)
   }
 
-  /// What the server permits, as texts such as `alice reads key 2`.
-  func rights(to keys: [[UInt8]]) throws -> Set<String> {
+  /// What the server permits to each user.
+  func rights(to keys: [[UInt8]]) throws -> Set<Right> {
     var checker = AccessChecker(auth)
-    var rights: Set<String> = []
+    var rights: Set<Right> = []
     for user in auth.users {
       let access: UserAccess = try checker.access(ofUser: user.name)
       let name = Name(bytes: user.name)
-      if access.isRoot { rights.insert("\(name) administers") }
-      for (number, key) in keys.enumerated() {
+      if access.isRoot { rights.insert(.administers(name)) }
+      for key in keys {
         key.withUnsafeBytes { bytes in
-          if access.permitsReading(bytes) { rights.insert("\(name) reads key \(number)") }
-          if access.permitsWriting(bytes) { rights.insert("\(name) writes key \(number)") }
+          if access.permitsReading(bytes) { rights.insert(.reads(name, key)) }
+          if access.permitsWriting(bytes) { rights.insert(.writes(name, key)) }
         }
       }
     }
