@@ -31,7 +31,8 @@ struct GuideSamplesTests {
       #expect(try await printed(samples.leases) == ["serving", "0 services"])
       #expect(try await printed(samples.locks) == ["written", "leading, token present"])
       #expect(try await printed(samples.scheduler) == ["started 7"])
-      let versions: [String] = try await printed(samples.versions)
+      // Swift 6.3 confuses a second unapplied method outside a macro with one inside.
+      let versions: [String] = try await printed { try await samples.versions() }
       #expect(versions.map { $0.prefix { $0 != " " } } == ["fast", "deleted", "safe"])
       #expect(try await printed(samples.errors) == ["refused: keyNotFound"])
       #expect(try await printed(samples.namespaces) == ["red"])
