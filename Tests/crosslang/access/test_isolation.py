@@ -198,7 +198,10 @@ def test_events_wait_for_the_bytes_read_and_none_is_lost(member):
         time.sleep(0.5)
         was_delayed = not following.done()
         limit(member, "remove --role=noisy")
-        assert was_delayed and [event.kv.mod_revision for event in following.result().events] == revisions
+        events = list(following.result().events)
+    while len(events) < len(revisions):
+        events += next(responses).events
+    assert was_delayed and [event.kv.mod_revision for event in events] == revisions
     responses.cancel()
 
 

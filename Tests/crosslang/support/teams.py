@@ -129,4 +129,4 @@ def undone_afterwards(member: Member) -> Iterator[None]:
     put(quiet, "quiet/undo/config", b"broken")
     yield
     succeed(member, "--user=quiet:quiet", *ROOT[1:], "undo", "quiet/undo/", f"--rev={good}", "-y")
-    assert quiet.get("quiet/undo/config").kvs[0].value == b"good"
+    assert Session(member, "quiet").get("quiet/undo/config").kvs[0].value == b"good"
