@@ -50,7 +50,6 @@ struct WatchTable: ~Copyable {
   /// The stream's watches must have been removed.
   mutating func close(_ stream: WatchStream) {
     precondition(stream.head == noIndex, "stream \(stream.token) is closed with watches")
-    assert(streams[Int(stream.slot)] === stream, "stream \(stream.token) belongs to another hub")
     streams[Int(stream.slot)] = nil
     freeStreams.append(stream.slot)
     stream.slot = noIndex
