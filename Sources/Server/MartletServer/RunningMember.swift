@@ -240,13 +240,11 @@ final class RunningMember: Sendable {
       )
     )
     // Before the member is ready: it may need the defragmenter to free disk space first.
-    var all: [BackgroundJobs.Job] = local.jobs + storeJobs + tls.jobs(of: local, expiry)
+    var all: [BackgroundJobs.Job] = local.jobs + context.jobs(source) + tls.jobs(of: local, expiry)
     all += [settings.run, reporter.run, loops.load.run, observations.exportSpans, relocation.run]
     all.append(PeerSearch(local, configuration, tls: tls.peer, renewer: tls.renewer).run)
-    all += [OpenFilesMonitor(logger: local.logger).run, context.memoryMonitor.run]
+    all.append(OpenFilesMonitor(logger: local.logger).run)
     if let revocations { all.append(revocations.run) }
-    if let registrar { all.append(registrar.keeper.run) }
-    if let standby = context.standby { all.append(standby.run) }
     if let publisher = FlagPublisher(local, source) { all.append(publisher.run) }
     all.append { [fatal = local.fatal] in
       guard await isReady.wait() else { return }
@@ -312,36 +310,6 @@ final class RunningMember: Sendable {
     )
     if configuration.source.enableV2 { clientPort.serve(v2) }
     return v2
-  }
-
-  /// The jobs that maintain and verify the files.
-  private var storeJobs: [BackgroundJobs.Job] {
-    let source: ServerConfiguration = configuration.source
-    let files: MemberFiles = context.files
-    let checker = StoreChecker(local, hasher: context.hasher)
-    let defragmenter = Defragmenter(
-      storage: files.storage,
-      directory: files.directory.databasePath,
-      metrics: local.metrics,
-      logger: local.logger
-    )
-    var jobs: [BackgroundJobs.Job] = [
-      checker.followUp,
-      DiskGauges(files.directory, metrics: local.metrics).run,
-      context.space.run,
-      { [quota = local.quota] in await defragmenter.run(quota: quota) },
-      StoreConverter(files.base, below: files.storage, of: local).run,
-    ]
-    if source.scrubInterval > .zero {
-      jobs.append { [context] in await context.scrubber.run(every: source.scrubInterval) }
-    }
-    if source.corruptCheckTime > .zero {
-      jobs.append { await checker.run(every: source.corruptCheckTime) }
-    }
-    if FeatureGates.isOn(FeatureGates.compactHashCheck, in: source.featureGates) {
-      jobs.append { await checker.runAfterCompactions(every: source.compactHashCheckTime) }
-    }
-    return jobs
   }
 
   /// Binds all addresses. Those for peers, metrics and health checks come first, because they must
