@@ -13,6 +13,14 @@ struct ClusterFileTests {
     ("", "line 1: the file is empty"),
     ("# users: {}\n---\n", "line 1: the file is empty"),
     ("roles: {}\nusers:\n", "line 2: users has no value; write `users: {}` if there are none"),
+    (
+      "```yaml\nusers: {}\n```",
+      "line 1: found character that cannot start any token; remove the lines with Markdown's ```"
+    ),
+    (
+      "settings:\n  audit-log:\u{A0}a\n  audit-reads: b",
+      "line 2: mapping values are not allowed in this context; U+00A0 is not an ordinary space"
+    ),
     ("user: {}", "line 1: the file has no field user. Did you mean users?"),
     ("users:\n  a:\n    Role: [x]", "line 3: a user has no field Role. Did you mean roles?"),
     (

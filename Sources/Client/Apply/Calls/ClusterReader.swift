@@ -5,6 +5,9 @@ import MartletRPC
 
 /// Reads the state of a cluster, and asks it about the parts of a file that only it can judge. It changes nothing.
 package struct ClusterReader: Sendable {
+  /// Adds the result of some calls to an observation.
+  private typealias Part = @Sendable (inout Observation) -> Void
+
   /// Requests in flight share round trips and syncs. etcd rejects writes when 5,000 are waiting to be applied.
   static let callsInFlightMax: Int = 512
   /// A hash takes tens of milliseconds, and logins wait in the same queue.
@@ -16,35 +19,63 @@ package struct ClusterReader: Sendable {
 
   /// Omits limits and settings if the file does, because their calls wait for members that do not respond.
   package func observe(for file: ClusterFile? = nil) async throws -> Observation {
-    let limits: Bool = file == nil || file?.limits != nil
-    let settings: Bool = file == nil || file?.settings != nil
-    var observation = Observation()
-    let roles: Etcdserverpb.AuthRoleListResponse =
+    try await withThrowingTaskGroup(of: Part.self) { group in
+      group.addTask { try await roles() }
+      group.addTask { try await users() }
+      group.addTask { try await limits(areWanted: file == nil || file?.limits != nil) }
+      if file == nil || file?.settings != nil { group.addTask { try await settings() } }
+      var observation = Observation()
+      for try await part in group { part(&observation) }
+      return observation
+    }
+  }
+
+  private func roles() async throws -> Part {
+    let list: Etcdserverpb.AuthRoleListResponse =
       try await read("Auth/RoleList", Etcdserverpb.AuthRoleListRequest())
-    for (name, role) in try await each(roles.roles, connection.role) {
-      observation.add(
-        role: name,
-        role.perm.map { (KeySpan(key: $0.key, end: $0.rangeEnd), Access($0.permType)) }
-      )
+    let roles = try await each(list.roles, connection.role)
+    return { observation in
+      for (name, role) in roles {
+        observation.add(
+          role: name,
+          role.perm.map { (KeySpan(key: $0.key, end: $0.rangeEnd), Access($0.permType)) }
+        )
+      }
     }
-    let users: Etcdserverpb.AuthUserListResponse =
+  }
+
+  private func users() async throws -> Part {
+    let list: Etcdserverpb.AuthUserListResponse =
       try await read("Auth/UserList", Etcdserverpb.AuthUserListRequest())
-    for (name, user) in try await each(users.users, user) {
-      observation.state.users[name] = Set(user.roles.map { Name($0) })
+    let users: [(Name, Etcdserverpb.AuthUserGetResponse)] = try await each(list.users) {
+      try await read("Auth/UserGet", Etcdserverpb.AuthUserGetRequest(name: $0))
     }
-    do throws(ClientError) {
-      // A list of the limits of one key asks no other member.
-      let request = Martletpb.ListLimitsRequest(keys: limits ? [] : [[0]])
-      let list: Martletpb.ListLimitsResponse = try await read("Limits/ListLimits", request)
-      for limit in limits ? list.limits.compactMap(\.limit) : [] {
+    return { observation in
+      for (name, user) in users { observation.state.users[name] = Set(user.roles.map { Name($0) }) }
+    }
+  }
+
+  /// Also finds out whether the server is Martlet. A list of the limits of one key does that without asking other members.
+  private func limits(areWanted: Bool) async throws -> Part {
+    let request = Martletpb.ListLimitsRequest(keys: areWanted ? [] : [[0]])
+    let list: Martletpb.ListLimitsResponse? = try await readIfServed("Limits/ListLimits", request)
+    return { observation in
+      observation.isMartlet = list != nil
+      guard areWanted, let list else { return }
+      for limit in list.limits.compactMap(\.limit) {
         if let subject = LimitSubject(limit) { observation.state.limits[subject] = limit.values }
       }
-    } catch {
-      guard error.isUnimplemented else { throw error }
-      observation.isMartlet = false
     }
-    if settings, observation.isMartlet { observation.state.settings = try await storedSettings() }
-    return observation
+  }
+
+  private func settings() async throws -> Part {
+    let list: Martletpb.ListSettingsResponse? =
+      try await readIfServed("Settings/ListSettings", Martletpb.ListSettingsRequest())
+    return { observation in
+      for setting in list?.settings ?? [] where !setting.value.isEmpty && setting.flagOwner == 0 {
+        observation.state.settings[setting.name] = setting.value
+      }
+    }
   }
 
   /// Omits those that were deleted after they were listed.
@@ -63,17 +94,6 @@ package struct ClusterReader: Sendable {
     return responses.compactMap { $0 }
   }
 
-  private func user(_ name: String) async throws -> Etcdserverpb.AuthUserGetResponse {
-    try await read("Auth/UserGet", Etcdserverpb.AuthUserGetRequest(name: name))
-  }
-
-  private func storedSettings() async throws -> [String: String] {
-    let list: Martletpb.ListSettingsResponse =
-      try await read("Settings/ListSettings", Martletpb.ListSettingsRequest())
-    let stored = list.settings.filter { !$0.value.isEmpty && $0.flagOwner == 0 }
-    return Dictionary(stored.map { ($0.name, $0.value) }) { $1 }
-  }
-
   /// Returns the file with its settings as the cluster would store them. Throws `FileProblems` if the server lacks a section,
   /// or finds a setting invalid.
   package func checked(_ file: ClusterFile, for present: Observation) async throws -> ClusterFile {
@@ -88,11 +108,9 @@ package struct ClusterReader: Sendable {
     let request = Martletpb.CheckSettingsRequest(
       settings: settings.map { .init(name: $0.key, value: $0.value.value) }
     )
-    let response: Martletpb.CheckSettingsResponse
-    do throws(ClientError) {
-      response = try await read("Settings/CheckSettings", request)
-    } catch {
-      guard error.isUnimplemented else { throw error }
+    let response: Martletpb.CheckSettingsResponse? =
+      try await readIfServed("Settings/CheckSettings", request)
+    guard let response else {
       problems.add(
         "settings in a file require members of Martlet 0.8.0",
         line: settings[0].value.line
@@ -131,15 +149,11 @@ package struct ClusterReader: Sendable {
   }
 
   private func compare(_ password: String, of user: String) async throws -> PasswordVerdict {
-    do throws(ClientError) {
-      let request = Martletpb.CheckPasswordRequest(user: user, password: password)
-      let result: Martletpb.CheckPasswordResponse = try await read(
-        "Passwords/CheckPassword",
-        request
-      )
+    let check = Martletpb.CheckPasswordRequest(user: user, password: password)
+    let result: Martletpb.CheckPasswordResponse? =
+      try await readIfServed("Passwords/CheckPassword", check)
+    if let result {
       return result.hasNoPassword ? .impossible : result.matches ? .same : .different
-    } catch {
-      guard error.isUnimplemented else { throw error }
     }
     // etcd tells only by a login.
     do throws(ClientError) {
@@ -151,6 +165,19 @@ package struct ClusterReader: Sendable {
       if error.code == .authNotEnabled { return .unknown }
       guard error.code == .authenticationFailed else { throw error }
       return .different
+    }
+  }
+
+  /// Nil if the server lacks the method.
+  private func readIfServed<Response: Message>(
+    _ method: StaticString,
+    _ request: some Message
+  ) async throws(ClientError) -> Response? {
+    do throws(ClientError) {
+      return try await read(method, request) as Response
+    } catch {
+      guard error.isUnimplemented else { throw error }
+      return nil
     }
   }
 
