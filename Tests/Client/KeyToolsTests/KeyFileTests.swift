@@ -35,7 +35,7 @@ import Testing
   @Test(
     arguments: [
       ("8080", "8080\n"), ("", ""), ("a\nb\n", "a\nb\n"), ("a\nb", "a\nb"), ("a\0", "a\0"),
-      ("8080\n", nil), ("a\r\nb", nil), ("\u{FEFF}a", nil),
+      ("8080\n", nil), ("8080 ", nil), ("a\r\nb", nil), ("\u{FEFF}a", nil),
     ] as [(String, String?)]
   )
   func aValueIsRawOnlyIfTextWouldChangeIt(value: String, content: String?) {

@@ -130,10 +130,11 @@ def test_pruning_many_keys_with_an_exported_file(store):
     ({"a": b"1"}, ["import", "config", "--prune", "--key-prefix=shop"], "ends with a separator"),
     ({"a": b"1"}, ["import", "config", "--prune", "--prefix=shop/"], "use --key-prefix"),
     ({"shop/a": b"1"}, SYNC, "use --prefix instead"),
+    ({"a": b"1", "port": b"8080 \r\n"}, SYNC, '"config/port" ends with blanks'),
     ({"a": b"1", "%61": b"2"}, SYNC, 'duplicate key "shop/a"'),
     ({"a": b"1", ".martletctl-unfinished": b""}, SYNC, "has not finished"),
     ({"cut": b'{"kvs":[{"key":"c2hvcC9h","value":"MQ=="}],"more":true}'}, ["import", "config/cut", "--prefix=shop/", "--prune"], "without --limit"),
-], ids=range(9))
+], ids=range(10))
 def test_a_doubtful_source_deletes_nothing(store, content, words, reason):
     store.put(**{"shop/precious": "1"})
     write(store.folder / "config", content)

@@ -112,7 +112,7 @@ package struct DirectoryExport {
       isDirectory: neededDirectories.contains(plain) || occupant.map { $0 & S_IFMT } == S_IFDIR
     )
     let earlier: [Path] = present[pair.key] ?? []
-    if try !earlier.contains(file) || directory.value(at: file) != pair.value {
+    if try !earlier.contains(file) || directory.valueIfClear(at: file) != pair.value {
       let name: [UInt8] = file[file.count - 1]
       // A file system that ignores case would give two keys one file.
       guard try earlier.contains(file) || InputError.wrapping(parent.mode(of: name)) == nil else {

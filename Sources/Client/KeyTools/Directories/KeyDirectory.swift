@@ -33,6 +33,15 @@ struct KeyDirectory {
   }
 
   func value(at path: Path) throws -> [UInt8] {
+    if let value = try valueIfClear(at: path) { return value }
+    throw InputError(
+      .content,
+      "\(text(path)) ends with blanks; remove them, or add %raw to the name to keep every byte"
+    )
+  }
+
+  /// Nil if the content is ambiguous.
+  func valueIfClear(at path: Path) throws -> [UInt8]? {
     let limit: Int = KeyEntry.valueBytesMax
     // A FIFO that has replaced the file must not block.
     let file: OpenFile = try open(path, flags: O_RDONLY | O_NONBLOCK)

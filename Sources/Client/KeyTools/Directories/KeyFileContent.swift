@@ -7,9 +7,11 @@ import MartletFiles
 enum KeyFileContent {
   private static let lineFeed = UInt8(ascii: "\n")
   private static let carriageReturn = UInt8(ascii: "\r")
+  private static let blanks: [UInt8] = Array(" \t\r".utf8)
 
   /// Text is converted to UTF-8 with line feeds, and a single line loses its line end. Other content is unchanged.
-  static func value(of content: [UInt8]) -> [UInt8] {
+  /// Nil for a single line with blanks after it, which its author may or may not have meant.
+  static func value(of content: [UInt8]) -> [UInt8]? {
     guard let decoded = try? EditedFile.decoded(content), !decoded.contains(0),
       String(validating: decoded, as: UTF8.self) != nil
     else { return content }
@@ -20,7 +22,10 @@ enum KeyFileContent {
       text.append(byte)
     }
     let firstLine: ArraySlice<UInt8> = text.prefix { $0 != lineFeed }
-    return text[firstLine.count...].allSatisfy { $0 == lineFeed } ? Array(firstLine) : text
+    let rest: ArraySlice<UInt8> = text[firstLine.count...]
+    guard rest.allSatisfy({ $0 == lineFeed || blanks.contains($0) }) else { return text }
+    let hasBlanks: Bool = (firstLine.suffix(1) + rest).contains { blanks.contains($0) }
+    return hasBlanks ? nil : Array(firstLine)
   }
 
   /// The content that is read as `value`; nil if the value needs a raw file.
