@@ -10,7 +10,6 @@ enum ProxyProcess {
   /// Returns the exit code: 0 after a signal, 1 when the service cannot start.
   static func run(_ service: some ProxyService, name: String) async -> Int32 {
     let process = ServiceProcess()
-    EmbeddedMember.disableHugePages()
     do {
       let (logger, _) = try ServerLogHandler.logger(
         label: "martlet-\(name)",

@@ -73,6 +73,7 @@ func run(_ arguments: [String]) async -> Int32 {
   }
 }
 
+EmbeddedMember.disableHugePages()
 martlet_report_crashes("martlet", Release.martlet)
 // A top-level `await` would park this thread in `dispatch_main`, on which valgrind crashes.
 let arguments: [String] = ProcessArguments.texts

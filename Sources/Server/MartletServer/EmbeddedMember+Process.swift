@@ -9,11 +9,10 @@ extension EmbeddedMember {
   /// Configures the memory of a process that runs only a member. A program that embeds one keeps its own settings.
   package static func configureProcess(memoryLimitBytes: Int) {
     ownsProcess.store(true, ordering: .relaxed)
-    disableHugePages()
     Heap.keepFreedMemory(MemoryPlan(.read(), statedBytes: memoryLimitBytes))
   }
 
-  /// Also for the processes of proxies.
+  /// Call it before the first thread starts, whose stack would get a huge page.
   package static func disableHugePages() {
     Heap.disableHugePages()
   }
