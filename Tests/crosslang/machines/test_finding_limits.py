@@ -12,7 +12,7 @@ from damage import metrics
 from harness import STEADY, Cluster, Member, martlet_binary
 from member_tools import succeed, wait_for_log
 from support.fixtures import api  # noqa: F401
-from support.key_load import FLAG, MIB, churn, fill
+from support.key_load import FLAG, MIB, Writer, churn, fill
 from support.memory_limit import (
     LIMIT_BYTES,
     SMALLER_PEER,
@@ -96,6 +96,12 @@ def test_a_limit_that_only_mem_total_shows(api, tmp_path):  # noqa: F811
 def test_a_limit_that_falls_and_rises(api):  # noqa: F811
     with nested_group(1024 * MIB) as group, confine(Member("martlet", FLAGS), group) as member:
         succeed(member, "put", "kept", "value")
+        # Two copies of this index would not fit after the restart.
+        with api.patient(member) as channel:
+            writer = Writer(channel, 99, KEY_BYTES)
+            for _ in range(60 * MIB // KEY_BYTES // writer.key_count):
+                writer.write(deletes=False)
+        eventually("the end of the flushes", lambda: member.anonymous_bytes() < 110 * MIB)
         resize(group, 1000 * MIB)
         wait_for_limit(member, 1000 * MIB)
         assert RESTART not in member.whole_log()
