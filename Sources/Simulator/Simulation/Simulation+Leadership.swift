@@ -18,7 +18,7 @@ struct LeadershipPlan {
     var random = SeededGenerator(seed: seed ^ 0x1EAD << 48)
     advancesFirstTimeout = !random.oneIn(4)
     hasReadReplicas = random.oneIn(2)
-    let choices = random.oneIn(2) ? [0] : [0, 0, 1, 5, 5, 9]
+    let choices = random.oneIn(2) && broken != .linksOverridePriority ? [0] : [0, 0, 1, 5, 5, 9]
     priorities = (0..<SimulatedNetwork.nodesMax).map { _ in choices[random.below(choices.count)] }
   }
 }

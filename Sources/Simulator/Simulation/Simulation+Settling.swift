@@ -16,12 +16,12 @@ struct SettlingPhase {
   static let quietNanoseconds: UInt64 = 80_000_000_000
   /// It allows for a back-off, and for late transfers by priority.
   static let nanosecondsMax: UInt64 = 600_000_000_000
-  /// Requests and stops come only in this time at the beginning.
-  static let requestNanoseconds: UInt64 = 10_000_000_000
   /// A member may leave once, and again if it wins an election or is the only possible successor.
   static let departuresMax: Int = 2
 
   let begin: UInt64
+  /// When the requests and stops at the beginning are over.
+  var requestsEnd: UInt64 = 0
   /// The lasting causes, by machine number.
   var causes: [Int: Set<Cause>] = [:]
   /// The terms in which each machine has begun a transfer for a lasting cause, after the requests.
@@ -53,22 +53,16 @@ extension Simulation {
     // The first voter gets no cause, so it should not be the leader.
     if voters[0] === leader { voters.swapAt(0, 1) }
     let healthy: SimulatedNode = voters[0]
-    let failing: SimulatedNode = voters[1]
     var phase = SettlingPhase(begin: now)
-    for node in voters.dropFirst() {
-      let causes: [SettlingPhase.Cause] = [.lag, .slowLinks]
-      phase.causes[node.number] = Set(causes.filter { _ in random.oneIn(2) })
-    }
-    // Two members with unreachable ports would not be connected with each other.
-    if random.oneIn(2) {
-      phase.causes[voters[1 + random.below(voters.count - 1)].number]?.insert(.unreachablePort)
-    }
-    if random.oneIn(2) {
-      phase.causes[failing.number]?.insert(random.oneIn(2) ? .hungDisk : .fullBacklog)
+    if scenario == .linksOverridePriority {
+      for node in voters.dropFirst() { phase.causes[node.number] = [.slowLinks] }
+    } else {
+      phase.causes = chooseCauses(for: Array(voters.dropFirst()))
+      phase.requestsEnd = now + 10_000_000_000
+      for _ in 0..<random.below(4) { scheduleRequest(among: voters, sparing: voters[1]) }
     }
     settling = phase
     note("leaders get causes to leave", healthy)
-    for _ in 0..<random.below(4) { scheduleRequest(among: voters, sparing: failing) }
     later(milliseconds(100, 1000)) { [unowned self] in try imposeCauses(round: 0, writer: healthy) }
     try run(until: now + SettlingPhase.nanosecondsMax) { self.hasLeadershipSettled }
     guard hasLeadershipSettled else {
@@ -78,6 +72,21 @@ extension Simulation {
       )
     }
     count(.settledLeaderships)
+  }
+
+  /// Only the disk of the first voter may fail.
+  private func chooseCauses(for voters: [SimulatedNode]) -> [Int: Set<SettlingPhase.Cause>] {
+    var causes: [Int: Set<SettlingPhase.Cause>] = [:]
+    for node in voters {
+      let possible: [SettlingPhase.Cause] = [.lag, .slowLinks]
+      causes[node.number] = Set(possible.filter { _ in random.oneIn(2) })
+    }
+    // Two members with unreachable ports would not be connected with each other.
+    if random.oneIn(2) { causes[random.pick(voters).number]?.insert(.unreachablePort) }
+    if random.oneIn(2) {
+      causes[voters[0].number]?.insert(random.oneIn(2) ? .hungDisk : .fullBacklog)
+    }
+    return causes
   }
 
   private var hasLeadershipSettled: Bool {
@@ -149,7 +158,7 @@ extension Simulation {
       count(.otherTransfers)
     }
     guard let phase = settling, phase.has(cause, node),
-      now > phase.begin + SettlingPhase.requestNanoseconds
+      now > phase.requestsEnd
     else { return }
     let terms: Set<Term> = phase.departures[node.number, default: []]
       .union([member.machine.status.term])
