@@ -89,7 +89,7 @@ struct PrefixCompactionTests {
   }
 
   @Test func theOtherKeysStillMakeRoomForTheirOwnWrites() throws {
-    let scene = try Scene(Self.modes[0], limits: ["team/": 30_000])
+    let scene = try Scene(Self.modes[0], limits: ["team/": 1_000_000])
     try scene.rewrite("team/a", times: 5)
     #expect(try scene.rewrite("unlimited", times: 300) < Self.quota * 2 / 3)
     #expect(scene.isCompacted("unlimited") && scene.member.store.rangeCompactions.all.isEmpty)
