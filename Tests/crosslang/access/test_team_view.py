@@ -2,6 +2,7 @@
 
 import json
 import random
+import urllib.request
 
 import pytest
 from cluster_load import eventually
@@ -108,3 +109,14 @@ def test_completion(store):
 
     # Completion gives up after a second.
     eventually("the readable directory", lambda: candidates() == ["teams/shop/", ":4"])
+
+
+def test_a_token_names_its_user(tmp_path):
+    (tmp_path / "key").write_text("k" * 32)
+    with Member("martlet", ["--bcrypt-cost=4", f"--auth-token=jwt,priv-key={tmp_path}/key,sign-method=HS256"]) as member:
+        store = Store(member, tmp_path)
+        for words in ["put mine/a 1", "put theirs/a 2", "user add root:root", "user add team:team", "role add team",
+                      "role grant-permission team read mine/ --prefix", "user grant-role team team", "auth enable"]:
+            store(*words.split())
+        with urllib.request.urlopen(f"http://{member.endpoint}/v3/auth/authenticate", b'{"name":"team","password":"team"}') as response:
+            assert store("ls", f"--auth-jwt-token={json.load(response)['token']}") == "mine/\n"
