@@ -9,7 +9,7 @@ import Testing
   static let confined: Set<String> = [
     "BoltFile/BoltMeta.ValidationError", "Services/ClientSnapshot.Failure",
     "Replica/HashArbiter.Objection", "Simulation/RecordedHistory.WordFault",
-    "Storage/LMDBStatusError", "Watch/WatchHub.WriteFailure",
+    "Storage/LMDBStatusError", "Watch/WriteFailure",
   ]
 
   /// The types that a source file declares or extends, by their qualified names, with the protocols that it lists.
