@@ -55,7 +55,8 @@ extension Simulation {
     let healthy: SimulatedNode = voters[0]
     var phase = SettlingPhase(begin: now)
     if scenario == .linksOverridePriority {
-      for node in voters.dropFirst() { phase.causes[node.number] = [.slowLinks] }
+      // The leader of a cluster at rest usually has the highest priority.
+      phase.causes[(leader ?? voters[1]).number] = [.slowLinks]
     } else {
       phase.causes = chooseCauses(for: Array(voters.dropFirst()))
       phase.requestsEnd = now + 10_000_000_000
