@@ -80,6 +80,8 @@ struct LongEntryTests {
     let leases = leader.machine.leases
     let key = Array("k".utf8)
     let end = Array("l".utf8)
+    // A range compaction visits the keys only if the store has history.
+    if operation == .rangeCompaction { cluster.put("k0", call: 4, at: leader) }
     cluster.pass(ticks: 3)
     var deletes: [Int] = []
     leader.machine.whileApplying = { [unowned store] in
