@@ -16,7 +16,7 @@ KEY = base64.b64encode(b"load/a").decode()
 PATHS = json.loads((ROOT / "proto/openapi.json").read_text())["paths"]
 # The other services of Martlet's own require the root role.
 FOR_USERS = {"authorities/certificate", "members/join", "members/list", "history/revision-at", "history/changes",
-             "reports/cluster", "permissions/changes"}
+             "reports/cluster", "permissions/changes", "limits/list", "certificates/renew"}
 
 
 class Site:
