@@ -106,7 +106,8 @@ extension Registrar {
     case .notRenewable:
       RPCStatus(
         .permissionDenied,
-        "the certificate was issued without the right to renew it; \(remedy)"
+        "the certificate was issued without the right to renew it; an administrator can issue another with "
+          + "`martletctl user certificate --renewable`"
       )
     case .urgentRotation:
       RPCStatus(

@@ -167,7 +167,7 @@ package struct Registrar: Sendable {
       for: request.user,
       publicKey: request.publicKey,
       seconds: seconds,
-      serial: request.forbidsRenewal ? .makeFinal() : nil,
+      serial: request.isRenewable ? .original() : nil,
       by: actor,
       with: keys(of: authorities.state.active, in: authorities),
       of: authorities.state

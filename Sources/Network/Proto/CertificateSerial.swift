@@ -5,9 +5,9 @@ import MartletBase
 /// An original certificate and all its successors form a *family*, which has one record and is revoked as a whole. The
 /// certificates carry that relation themselves, so the cluster needs no list of them:
 ///
-///     original       20 random bytes
+///     not renewable  20 random bytes
+///     original       8 random bytes, `originalMark`, 8 random bytes
 ///     successor      the first 8 bytes of the original, `successorMark`, 8 random bytes
-///     not renewable  8 random bytes, `finalMark`, 8 random bytes
 package struct CertificateSerial: Hashable, Sendable {
   /// In lowercase hexadecimal.
   package let text: String
@@ -15,17 +15,19 @@ package struct CertificateSerial: Hashable, Sendable {
   private static let familyDigits: Int = 16
   private static let markedDigits: Int = 38
   private static let successorMark: String = "72656e"
-  private static let finalMark: String = "656e64"
+  private static let originalMark: String = "6f7267"
 
   package init(_ text: String) {
     self.text = text
   }
 
-  /// A new serial number for a certificate that cannot be renewed.
-  package static func makeFinal() -> Self {
+  /// The serial number of a renewable certificate that begins a family.
+  package static func original(
+    family: UInt64 = .random(in: 0 ... .max),
+    random: UInt64 = .random(in: 0 ... .max)
+  ) -> Self {
     // The number is positive, and has no leading zero.
-    let family: String = Hex.encode(UInt64.random(in: 1 << 62..<1 << 63))
-    return Self(family + finalMark + Hex.encode(UInt64.random(in: 0 ... .max)))
+    Self(Hex.encode(family % (1 << 62) + 1 << 62) + originalMark + Hex.encode(random))
   }
 
   /// The serial number of a successor.
@@ -38,7 +40,7 @@ package struct CertificateSerial: Hashable, Sendable {
 
   package var isSuccessor: Bool { has(Self.successorMark) }
 
-  package var isRenewable: Bool { text.utf8.count >= Self.familyDigits && !has(Self.finalMark) }
+  package var isRenewable: Bool { isSuccessor || has(Self.originalMark) }
 
   /// Whether both belong to one family. Two originals never do, whatever their first digits are.
   package func isRelated(to other: String) -> Bool {

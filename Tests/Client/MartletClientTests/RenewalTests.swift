@@ -13,7 +13,8 @@ struct RenewalTests {
     let issued = try await admin.credentials.issueCertificate(
       for: "app",
       publicKey: key.publicKey,
-      ttl: ttl
+      ttl: ttl,
+      isRenewable: true
     )
     let files = try TestFolder()
     try files.write(issued.authorities, to: "ca.pem")

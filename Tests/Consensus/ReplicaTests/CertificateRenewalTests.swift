@@ -53,7 +53,7 @@ struct CertificateRenewalTests {
     mutating func issue(isRecorded: Bool = true) -> Record {
       count += 1
       let record = Record(
-        serial: Hex.encode(1 << 62 + count) + String(repeating: "a", count: 24),
+        serial: CertificateSerial.original(family: count, random: 0).text,
         user: "app",
         generation: state.active,
         issued: now,
@@ -110,7 +110,7 @@ struct CertificateRenewalTests {
     cluster.level = .minimum
     #expect(cluster.decide(second) == .refuse(.featureLevelTooLow))
     var last: Record = second
-    last.serial = CertificateSerial.makeFinal().text
+    last.serial = String(repeating: "5", count: 40)
     #expect(cluster.decide(last) == .refuse(.notRenewable))
   }
 

@@ -40,7 +40,7 @@ def new_client(cluster, user, folder, *flags):
 
 
 def test_a_renewal_changes_only_the_certificate_and_adds_no_record(single, tmp_path):
-    files = new_client(single, "app", tmp_path, "--ttl=720h")
+    files = new_client(single, "app", tmp_path, "--ttl=720h", "--renewable")
     files.certificate.chmod(0o640)
     first = files.copy(tmp_path / "first")
     assert "No renewal is due" in run(single, files, "certificate", "renew").stdout
@@ -90,9 +90,13 @@ def test_the_end_of_access_includes_all_successors(single, tmp_path, way):
 
 
 def test_refusals(single, tmp_path):
-    final = new_client(single, "guest", tmp_path, "--no-renewal")
-    assert run(single, final, "put", "load", "v").returncode == 0
-    assert "without the right to renew" in run(single, final, "certificate", "renew", "--force").stderr
+    add_user(single, "guest")
+    for index, flag in enumerate(["--renewable=false", "--ttl=1h"]):
+        final = issue(single, "guest", tmp_path / str(index), flag)
+        assert run(single, final, "put", "load", "v").returncode == 0
+        assert "without the right to renew" in run(single, final, "certificate", "renew", "--force").stderr
+    for flags, text in (([], "can renew"), (["--ttl=1h"], "cannot renew")):
+        assert text in single.ctl("user", "certificate", "guest", f"--output-dir={tmp_path}", "--force", *flags).stdout
     files = new_client(single, "mistaken", tmp_path)
     assert "no arguments" in run(single, files, "certificate", "renew", "guest").stderr
     assert "verified server" in run(single, files, "certificate", "renew", "--insecure-skip-tls-verify").stderr
@@ -155,14 +159,16 @@ def test_clients_follow_a_rotation_but_not_one_after_a_theft(tmp_path):
 def test_renewals_begin_when_the_upgrade_is_complete(tmp_path):
     with ManagedCluster(0, flags=[STEADY]) as cluster:
         old = run_release(cluster.member("a")).start()
-        files, new = new_client(cluster, "app", tmp_path), cluster.join("b")
+        earlier, new = new_client(cluster, "app", tmp_path), cluster.join("b")
+        files = issue(cluster, "app", tmp_path / "new", f"--endpoints={new.endpoint}")
         for member in (old, new):
             assert "Martlet 0.8.0" in run(cluster, files, "certificate", "renew", "--force", at=member).stderr
         assert not renew(cluster, files, at=new)["renewed"]
-        final = cluster.ctl("user", "certificate", "app", "--no-renewal", at=old, check=False)
+        final = cluster.ctl("user", "certificate", "app", "--renewable", at=old, check=False)
         assert "Martlet 0.8.0" in final.stderr and not (cluster.home / "app.pem").exists()
         old.stop()
         del old.command
         old.start()
         eventually("a renewal", lambda: renew(cluster, files, "--force")["renewed"])
         assert files.is_accepted(old) and files.is_accepted(new)
+        assert "user certificate --renewable" in run(cluster, earlier, "certificate", "renew", "--force").stderr

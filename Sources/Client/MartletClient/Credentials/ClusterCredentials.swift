@@ -51,15 +51,29 @@ public struct ClusterCredentials: Sendable {
   ///
   /// `publicKey` is in PEM, such as that of a new ``KeyPair``. `ttl` is rounded up to whole seconds; the default is a
   /// year. Throws `invalidArgument` unless it is positive. Not idempotent: each call returns another valid certificate.
+  ///
+  /// Its holder can renew the certificate only if `ttl` is nil.
   public func issueCertificate(
     for user: String,
     publicKey: String,
     ttl: Duration? = nil
   ) async throws(ClientError) -> IssuedCertificate {
+    try await issueCertificate(for: user, publicKey: publicKey, ttl: ttl, isRenewable: ttl == nil)
+  }
+
+  /// As ``issueCertificate(for:publicKey:ttl:)``. `isRenewable` says whether the holder may call ``renewCertificate(force:)``.
+  /// A member of Martlet 0.7 issues no renewable certificates.
+  public func issueCertificate(
+    for user: String,
+    publicKey: String,
+    ttl: Duration? = nil,
+    isRenewable: Bool
+  ) async throws(ClientError) -> IssuedCertificate {
     let request = Martletpb.IssueCertificateRequest(
       user: user,
       publicKey: publicKey,
-      ttl: try Self.seconds(ttl)
+      ttl: try Self.seconds(ttl),
+      isRenewable: isRenewable
     )
     let response: Martletpb.IssueCertificateResponse
     do throws(ClientError) {

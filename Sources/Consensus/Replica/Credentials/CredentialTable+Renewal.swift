@@ -8,7 +8,7 @@ package enum RenewalDecision: Hashable, Sendable {
     /// The certificate is revoked, or its user is deleted.
     case ended
     case expired
-    /// It was issued with `forbids_renewal`.
+    /// It was issued without `is_renewable`, or by an earlier release.
     case notRenewable
     /// It may be a thief's, and its successor would outlast the retirement.
     case urgentRotation

@@ -590,21 +590,21 @@ extension Martletpb {
     public var publicKey: String = ""
     /// The certificate's lifetime in seconds, at most 3,650 days; 0 for 365 days.
     public var ttl: Int64 = 0
-    /// Whether `RenewCertificate` refuses the certificate, so that the access ends at its expiry. Members of Martlet 0.7
+    /// Whether the holder may use `RenewCertificate`. Otherwise the access ends at the expiry. Members of Martlet 0.7
     /// ignore it.
-    public var forbidsRenewal: Bool = false
+    public var isRenewable: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
       user: String = "",
       publicKey: String = "",
       ttl: Int64 = 0,
-      forbidsRenewal: Bool = false
+      isRenewable: Bool = false
     ) {
       self.user = user
       self.publicKey = publicKey
       self.ttl = ttl
-      self.forbidsRenewal = forbidsRenewal
+      self.isRenewable = isRenewable
     }
 
     public init() {}
@@ -643,9 +643,9 @@ extension Martletpb.IssueCertificateRequest {
     /// The certificate's lifetime in seconds, at most 3,650 days; 0 for 365 days.
     @inlinable public var ttl: Int64 { raw.pointee.ttl }
 
-    /// Whether `RenewCertificate` refuses the certificate, so that the access ends at its expiry. Members of Martlet 0.7
+    /// Whether the holder may use `RenewCertificate`. Otherwise the access ends at the expiry. Members of Martlet 0.7
     /// ignore it.
-    @inlinable public var forbidsRenewal: Bool { raw.pointee.forbids_renewal != 0 }
+    @inlinable public var isRenewable: Bool { raw.pointee.is_renewable != 0 }
   }
 }
 
@@ -654,7 +654,7 @@ extension Martletpb.IssueCertificateRequest: WireMessage {
     user = String(decoding: view.user, as: UTF8.self)
     publicKey = String(decoding: view.publicKey, as: UTF8.self)
     ttl = view.ttl
-    forbidsRenewal = view.forbidsRenewal
+    isRenewable = view.isRenewable
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__IssueCertificateRequest> {
@@ -662,7 +662,7 @@ extension Martletpb.IssueCertificateRequest: WireMessage {
     raw.pointee.user = arena.copy(user)
     raw.pointee.public_key = arena.copy(publicKey)
     raw.pointee.ttl = ttl
-    raw.pointee.forbids_renewal = forbidsRenewal ? 1 : 0
+    raw.pointee.is_renewable = isRenewable ? 1 : 0
     return raw
   }
 }

@@ -132,7 +132,7 @@ extension RequestMethod {
     "Enrollment/Join": [2: .text("name"), 3: .text("peer_urls")],
     "Enrollment/Invite": [1: .number("ttl"), 2: .flag("read_replica")],
     "Enrollment/IssueCertificate": [
-      1: .text("target_user"), 3: .number("ttl"), 4: .flag("no_renewal"),
+      1: .text("target_user"), 3: .number("ttl"), 4: .flag("renewable"),
     ],
     "Enrollment/RenewCertificate": [2: .flag("force")],
     "Credentials/Revoke": [

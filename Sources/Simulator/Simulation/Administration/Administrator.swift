@@ -109,7 +109,8 @@ final class Administrator {
     switch simulation.random.below(8) {
     case 0: change.token = .init(id: simulation.takeToken(), expires: .max)
     case 1:
-      let serial: String = Hex.encode(simulation.takeToken())
+      let serial: String = CertificateSerial.original(family: simulation.takeToken(), random: 0)
+        .text
       change.certificates = [
         .init(serial: serial, user: Self.user, generation: state.active, expires: Self.lifetime)
       ]

@@ -5,10 +5,10 @@ extension PublicCalls {
   func accounts() async {
     let auth: Auth = client.auth
     await call("Auth.status") { try expect(await auth.status().isEnabled) }
-    await call("Auth.roles", .quorum) { try expect(await auth.roles(of: user) == [user]) }
-    await call("Auth.permissions", .quorum) { _ = try await auth.permissions(of: user) }
-    await call("Auth.roles", .root, .quorum) { _ = try await auth.roles() }
-    await call("Auth.users", .root, .quorum) { _ = try await auth.users() }
+    await call("Auth.roles") { try expect(await auth.roles(of: user) == [user]) }
+    await call("Auth.permissions") { _ = try await auth.permissions(of: user) }
+    await call("Auth.roles", .root) { _ = try await auth.roles() }
+    await call("Auth.users", .root) { _ = try await auth.users() }
     await call("Auth.addRole", .root, .write) { try await auth.addRole("new") }
     await call("Auth.addUser", .root, .write) { try await auth.addUser("new", password: nil) }
     await call("Auth.changePassword", .root, .write) {
@@ -40,6 +40,10 @@ extension PublicCalls {
         for: user,
         publicKey: ClusterCredentials.KeyPair().publicKey
       )
+    }
+    await call("ClusterCredentials.issueCertificate", .root, .write) {
+      let key: String = try ClusterCredentials.KeyPair().publicKey
+      _ = try await credentials.issueCertificate(for: user, publicKey: key, isRenewable: false)
     }
     await call("ClusterCredentials.revoke", .root, .write) {
       try await credentials.revoke(.certificates(of: "reader"))

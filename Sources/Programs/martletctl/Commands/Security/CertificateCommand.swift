@@ -16,7 +16,6 @@ enum CertificateCommand {
     summary: "Issue a client certificate for a user",
     flags: [
       Flag("force", .bool, "", "Overwrite existing files"),
-      Flag("no-renewal", .bool, "", "Do not let its holder renew the certificate"),
       Flag(
         "output-config",
         .string,
@@ -25,6 +24,12 @@ enum CertificateCommand {
         values: .files
       ),
       Flag("output-dir", .string, ".", "Directory for the files", values: .files),
+      Flag(
+        "renewable",
+        .bool,
+        "",
+        "Let its holder renew the certificate; the default without --ttl"
+      ),
       Flag("ttl", .string, "8760h", "Validity of the certificate, in seconds or as a duration"),
     ],
     formats: .lists,
@@ -67,11 +72,11 @@ enum CertificateCommand {
       user: user,
       publicKey: key.publicKey,
       ttl: seconds,
-      forbidsRenewal: flags.bool("no-renewal")
+      isRenewable: flags.isSet("renewable") ? flags.bool("renewable") : !flags.isSet("ttl")
     )
     let response = try await issue(request, invocation)
-    guard !request.forbidsRenewal || !CertificateSerial(response.serial).isRenewable else {
-      throw Failure(.error, "--no-renewal needs Martlet 0.8.0 or later on all members")
+    guard !flags.bool("renewable") || isRenewable(response) else {
+      throw Failure(.error, "--renewable needs Martlet 0.8.0 or later on all members")
     }
     guard config.isEmpty else {
       return try await writeConfig(to: config, response, key: key.privateKey, invocation)
@@ -83,7 +88,7 @@ enum CertificateCommand {
       files.append((output.authority, text, 0o644))
     }
     try write(files, certificateFile: output.certificate)
-    try await report(user, output, expires: Int(response.expires), invocation)
+    try await report(user, output, response, invocation)
   }
 
   static func issue(
@@ -109,6 +114,18 @@ enum CertificateCommand {
     let lock: OpenFile? = AdminConfig.lockDirectory(of: certificateFile)
     defer { lock?.close() }
     try PrivateFiles.write(files)
+  }
+
+  private static func isRenewable(_ response: Martletpb.IssueCertificateResponse) -> Bool {
+    CertificateSerial(response.serial).isRenewable
+  }
+
+  private static func announce(_ response: Martletpb.IssueCertificateResponse, for user: String) {
+    let expires: String = WallClock.text(Int(response.expires))
+    let renewal: String = isRenewable(response) ? "can" : "cannot"
+    Streams.print(
+      "Certificate for user \(user) issued, valid until \(expires). Its holder \(renewal) renew it. To use it:"
+    )
   }
 
   private static func exists(_ path: String) -> Failure {
@@ -158,10 +175,10 @@ enum CertificateCommand {
     guard invocation.format != .json else {
       return invocation.printer.json([
         "user": .string(user), "expires": .string(expires), "config": .string(path),
-        "serial": .string(response.serial),
+        "serial": .string(response.serial), "renewable": .bool(isRenewable(response)),
       ])
     }
-    Streams.print("Certificate for user \(user) issued, valid until \(expires). To use it:")
+    announce(response, for: user)
     Streams.print("  martletctl --config \(ShellText.value(path, or: "FILE")) status")
   }
 
@@ -172,15 +189,16 @@ enum CertificateCommand {
   private static func report(
     _ user: String,
     _ output: Output,
-    expires: Int,
+    _ response: Martletpb.IssueCertificateResponse,
     _ invocation: Invocation
   ) async throws {
     let endpoints = try await endpoints(invocation)
     guard invocation.format != .json else {
       invocation.printer.json([
-        "user": .string(user), "expires": .string(WallClock.text(expires)),
+        "user": .string(user), "expires": .string(WallClock.text(Int(response.expires))),
         "endpoints": .array(endpoints.map { .string($0) }), "cacert": .string(output.authority),
         "cert": .string(output.certificate), "key": .string(output.key),
+        "renewable": .bool(isRenewable(response)),
       ])
       return
     }
@@ -188,9 +206,7 @@ enum CertificateCommand {
       "etcdctl", "--endpoints", endpoints.joined(separator: ","), "--cacert", output.authority,
       "--cert", output.certificate, "--key", output.key, "member", "list",
     ]
-    Streams.print(
-      "Certificate for user \(user) issued, valid until \(WallClock.text(expires)). To use it:"
-    )
+    announce(response, for: user)
     Streams.print("  " + words.map { ShellText.value($0, or: "VALUE") }.joined(separator: " "))
   }
 }

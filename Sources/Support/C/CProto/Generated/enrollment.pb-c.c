@@ -605,12 +605,12 @@ static const ProtobufCFieldDescriptor martletpb__issue_certificate_request__fiel
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
-    "forbids_renewal",
+    "is_renewable",
     4,
     PROTOBUF_C_LABEL_NONE,
     PROTOBUF_C_TYPE_BOOL,
     0,   /* quantifier_offset */
-    offsetof(Martletpb__IssueCertificateRequest, forbids_renewal),
+    offsetof(Martletpb__IssueCertificateRequest, is_renewable),
     NULL,
     NULL,
     0,             /* flags */
@@ -619,7 +619,7 @@ static const ProtobufCFieldDescriptor martletpb__issue_certificate_request__fiel
 };
 static const unsigned martletpb__issue_certificate_request__field_indices_by_name[] = {
   2,   /* field[2] = TTL */
-  3,   /* field[3] = forbids_renewal */
+  3,   /* field[3] = is_renewable */
   1,   /* field[1] = public_key */
   0,   /* field[0] = user */
 };

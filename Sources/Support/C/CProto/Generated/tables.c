@@ -855,7 +855,7 @@ static const martlet_field fields_137[] = {  // martletpb.IssueCertificateReques
   {1, MARTLET_STRING, 0, 0, NULL, "user", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "publicKey", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
-  {4, MARTLET_BOOL, 0, 0, NULL, "forbidsRenewal", 0},
+  {4, MARTLET_BOOL, 0, 0, NULL, "isRenewable", 0},
 };
 static const uint8_t lookup_137[] = {0, 1, 2, 3, 4};
 

@@ -130,7 +130,7 @@ struct  Martletpb__IssueCertificateRequest
   ProtobufCBinaryData user;
   ProtobufCBinaryData public_key;
   int64_t ttl;
-  protobuf_c_boolean forbids_renewal;
+  protobuf_c_boolean is_renewable;
 };
 #define MARTLETPB__ISSUE_CERTIFICATE_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__issue_certificate_request__descriptor) \
