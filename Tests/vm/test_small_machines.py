@@ -21,7 +21,7 @@ def programs(machine):
 
 
 def wait_for_limit(machine: Machine, limit_bytes: int) -> None:
-    machine.eventually(f"martletctl status -w json | grep -E '\"limit_bytes\": ?{limit_bytes}'", 120)
+    machine.eventually(f"(martletctl status -w json || true) | grep -E '\"limit_bytes\": ?{limit_bytes}'", 120)
 
 
 def test_the_service_has_no_huge_pages_and_follows_its_unit(machine):
@@ -34,8 +34,7 @@ def test_the_service_has_no_huge_pages_and_follows_its_unit(machine):
     assert machine.eventually("martletctl get --print-value-only kept") == "yes"
     sizes = dict(re.findall(r"^(\w+): +(\d+) kB", machine.output(f"cat /proc/{pid}/smaps_rollup"), re.MULTILINE))
     print("anonymous KiB:", sizes["Anonymous"], "in huge pages:", sizes["AnonHugePages"])
-    # The program's own data may get one before the server has turned them off.
-    assert int(sizes["AnonHugePages"]) <= 2048
+    assert sizes["AnonHugePages"] == "0"
     machine.run("systemctl stop martlet")
 
 
