@@ -2,6 +2,7 @@ import Glibc
 import Logging
 import MartletBase
 import MartletMembership
+import MartletPeer
 package import MartletReplica
 package import MartletStorage
 package import MartletThreads
@@ -9,7 +10,7 @@ package import MartletThreads
 /// Follows the member's memory limit, and returns malloc's free memory to the system as `HeapShrinkPolicy` says.
 ///
 /// The share of the data and the `MemoryGuard` follow a new limit at once. Buffers are sized at the start, so the member restarts
-/// within its process if the limit has become too low for them.
+/// within its process if the limit has become too low for them (`BufferRestartPolicy`).
 package struct MemoryMonitor: Sendable {
   /// Gets a reason when the member must restart.
   package let restart = FailureLatch()
@@ -21,8 +22,6 @@ package struct MemoryMonitor: Sendable {
   private let firstPlan: MemoryPlan
 
   private static let pollNanoseconds: UInt64 = 1_000_000_000
-  /// The members' limits often change together. They restart this far apart, so that a quorum stays.
-  private static let restartGapNanoseconds: UInt64 = 10_000_000_000
 
   package init(_ member: LocalMember, quota: StoreQuota, gauge: MemoryGauge) {
     self.member = member
@@ -38,19 +37,21 @@ package struct MemoryMonitor: Sendable {
       var policy = HeapShrinkPolicy(limitBytes: firstPlan.processLimitBytes, now: Self.now)
       var usage: HeapShrinkPolicy.Usage = measure()
       var nextPoll: UInt64 = Self.now + Self.pollNanoseconds
-      var restartTime: UInt64?
-      while wakeUps.sleep(nanoseconds: policy.pauseNanoseconds(after: usage)) {
+      var restarts = BufferRestartPolicy(firstPlan: firstPlan)
+      while true {
+        let pauseMax: UInt64 = restarts.isPending ? Self.pollNanoseconds : .max
+        let pause: UInt64 = min(policy.pauseNanoseconds(after: usage), pauseMax)
+        guard wakeUps.sleep(nanoseconds: pause) else { return }
         if Self.now >= nextPoll {
           nextPoll = Self.now + Self.pollNanoseconds
           if let plan = gauge.poll() {
             follow(plan)
             policy.limitBytes = plan.processLimitBytes ?? .max
-            restartTime = firstPlan.hasBuffers(thatFit: plan) ? nil : restartTime ?? turnToRestart
+            restarts.follow(plan, now: Self.now)
           }
         }
         usage = measure()
-        // A member that may be killed soon does not wait for its turn.
-        if let restartTime, Self.now >= restartTime || usage.totalBytes > policy.limitBytes / 2 {
+        if restarts.isPending, restarts.isDue(usedBytes: usage.totalBytes, turn, now: Self.now) {
           restart.fail("restarting with smaller buffers, because the memory limit has fallen")
         }
         guard policy.isDue(usage, now: Self.now) else { continue }
@@ -70,9 +71,16 @@ package struct MemoryMonitor: Sendable {
     )
   }
 
-  private var turnToRestart: UInt64 {
-    let earlierCount: Int = member.status.memberList.voters.count { $0.id < member.memberID }
-    return Self.now + UInt64(earlierCount) * Self.restartGapNanoseconds
+  private var turn: BufferRestartPolicy.Turn {
+    let voters: [MemberID] = member.status.memberList.voters.map(\.id)
+    // The restart of a learner cannot cost the quorum.
+    let awaited: [MemberID] =
+      voters.contains(member.memberID) ? voters.filter { $0 != member.memberID } : []
+    let times: [UInt64] = awaited.compactMap { member.peers.connectedSince($0) }
+    return BufferRestartPolicy.Turn(
+      rank: voters.count { $0 < member.memberID },
+      connectedSince: times.count == awaited.count ? times.max() ?? 0 : nil
+    )
   }
 
   private func measure() -> HeapShrinkPolicy.Usage {
