@@ -46,8 +46,11 @@ package final class MemoryGauge: Sendable {
     if isDue { source.paths = SystemLimits.memoryLimitFiles().filter(Files.exists) }
     var lines: [ArraySlice<UInt8>] = []
     for path in source.paths {
-      // Without a free file descriptor, the limit would seem to be gone.
-      guard let bytes = try? OpenFile(reading: path).read(bytesMax: 64) else { return false }
+      guard let bytes = try? OpenFile(reading: path).read(bytesMax: 64) else {
+        // Without a free file descriptor, the limit would seem to be gone. The next poll tries again.
+        source.pollsUntilRead = 0
+        return false
+      }
       lines.append(bytes.prefix { $0 != UInt8(ascii: "\n") })
     }
     return exchange(&source.lines, with: lines) != lines || isDue

@@ -24,7 +24,9 @@ struct BufferRestartPolicyTests {
     let seconds: Range<UInt64> = 100..<300
     return (0..<3).map { (rank: Int) -> UInt64? in
       let turn = BufferRestartPolicy.Turn(rank: rank, connectedSince: since)
-      return seconds.first { policy.isDue(usedBytes: usedMebibytes << 20, turn, now: $0 * Self.second) }
+      return seconds.first {
+        policy.isDue(usedBytes: usedMebibytes << 20, turn, now: $0 * Self.second)
+      }
     }
   }
 
