@@ -41,6 +41,11 @@ package struct ResolvedConfiguration: Sendable {
     source.memory = memory
   }
 
+  /// Removes `--force-new-cluster`, which is an operator's decision for one start.
+  package mutating func stopForcingNewCluster() {
+    source.forceNewCluster = false
+  }
+
   /// The advertised client URLs with the peer port. etcd 3.5 serves clients there too.
   package var unservedClientURLs: [String] {
     let served: [ServerURL] = clientListeners + clientHTTPListeners

@@ -54,7 +54,7 @@ public final class EmbeddedMember: Sendable {
   /// The bound addresses that other members connect to.
   public let peerAddresses: [String]
 
-  /// Has the ports that the first run has bound, so that later runs keep its addresses.
+  /// For later runs. They keep the ports that the first run has bound, and never remove the other members.
   private let configuration: ResolvedConfiguration
   private let logger: Logger
   /// The store and the log may be on different disks.
@@ -119,7 +119,9 @@ public final class EmbeddedMember: Sendable {
     clientHTTPAddresses = bound.http
     metricsAddresses = bound.metrics
     peerAddresses = bound.peers
-    self.configuration = configuration.pinningPorts(to: bound)
+    var later: ResolvedConfiguration = configuration.pinningPorts(to: bound)
+    later.stopForcingNewCluster()
+    self.configuration = later
     self.logger = logger
     let directory: DataDirectory = configuration.directory
     probes = [directory.databasePath, directory.logPath].map { DiskProbe(directory: $0) }

@@ -43,6 +43,14 @@ def wait_for_smaller_buffers(member: Member, start_count: int = 2) -> None:
     eventually("the restart", lambda: member.whole_log().count(REDUCED) == start_count and member.is_healthy(), 120)
 
 
+def fill_half_of_the_lower_limit(api, member: Member) -> None:  # noqa: F811
+    with api.patient(member) as channel:
+        writer = Writer(channel, 99, KEY_BYTES)
+        for _ in range(60 * MIB // KEY_BYTES // writer.key_count):
+            writer.write(deletes=False)
+    eventually("the end of the flushes", lambda: member.anonymous_bytes() < 110 * MIB)
+
+
 @contextlib.contextmanager
 def hidden_parent(member: Member, folder: pathlib.Path) -> Iterator[None]:
     """As in an LXC container: the member sees no cgroup, and only `MemTotal` shows the limit."""
@@ -97,11 +105,7 @@ def test_a_limit_that_falls_and_rises(api):  # noqa: F811
     with nested_group(1024 * MIB) as group, confine(Member("martlet", FLAGS), group) as member:
         succeed(member, "put", "kept", "value")
         # Two copies of this index would not fit after the restart.
-        with api.patient(member) as channel:
-            writer = Writer(channel, 99, KEY_BYTES)
-            for _ in range(60 * MIB // KEY_BYTES // writer.key_count):
-                writer.write(deletes=False)
-        eventually("the end of the flushes", lambda: member.anonymous_bytes() < 110 * MIB)
+        fill_half_of_the_lower_limit(api, member)
         resize(group, 1000 * MIB)
         wait_for_limit(member, 1000 * MIB)
         assert RESTART not in member.whole_log()
@@ -134,6 +138,29 @@ def test_members_whose_limits_fall_together_restart_in_turn():
         for member in cluster.members:
             wait_for_smaller_buffers(member)
         Operator(cluster).wait_until_healthy()
+
+
+@pytest.mark.root
+@pytest.mark.exhaustive
+def test_the_restart_does_not_force_a_new_cluster_again(api):  # noqa: F811
+    """The flag is left set from a recovery, and the only peer is down."""
+    cluster = Cluster("martlet", size=1, flags=[*FLAGS, "--strict-reconfig-check=false"])
+    survivor, = cluster.members
+    with nested_group(1024 * MIB) as group, contextlib.ExitStack() as stack:
+        confine(survivor, group)
+        stack.enter_context(cluster)
+        survivor.kill()
+        survivor.flags.append("--force-new-cluster")
+        survivor.start()
+        joiner = cluster.joiner()
+        succeed(survivor, "member", "add", joiner.name, f"--peer-urls={joiner.peer_url}")
+        joiner.start()
+        # With so little memory left, the member does not wait for its peer.
+        fill_half_of_the_lower_limit(api, survivor)
+        joiner.kill()
+        resize(group, LIMIT_BYTES)
+        eventually("the restart", lambda: survivor.whole_log().count(REDUCED) == 3, 120)
+        assert len(eventually("the members", cluster.member_list)) == 2
 
 
 @pytest.mark.root
