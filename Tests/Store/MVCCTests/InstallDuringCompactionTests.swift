@@ -35,6 +35,32 @@ struct InstallDuringCompactionTests {
     }
   }
 
+  /// While `hidden` runs, the store has the new generation, but the revisions of the replaced state.
+  @Test func aStepDuringTheInstallDoesNotCompactToTheReplacedRevision() throws {
+    let harness = try StoreHarness()
+    let store: Store = harness.store
+    for value in ["1", "2", "3"] { try harness.put("a", value) }
+    try harness.flush()
+    harness.disk.setContent(harness.disk.content(at: "db"), at: "copy")
+    let copy = MemoryStorage(disk: harness.disk, path: "copy")
+    try harness.compact(4)
+    let started = DispatchSemaphore(value: 0)
+    let finished = DispatchSemaphore(value: 0)
+    try store.install(StoreContent(reading: copy, leases: nil), from: "copy") {
+      Thread.detachNewThread {
+        started.signal()
+        #expect(throws: Never.self) { try store.compactionStep(limit: 1) }
+        finished.signal()
+      }
+      started.wait()
+      usleep(20_000)
+    }
+    finished.wait()
+    try harness.finishCompaction()
+    #expect(store.finishedCompaction == Revision(-1))
+    #expect(try harness.range("a", revision: 2).kvs.map(\.value) == [Array("1".utf8)])
+  }
+
   /// Also returns the content of the file `copy`, which is from before the first step.
   private func compacting(steps: Int) throws -> (StoreHarness, StoreContent) {
     let harness = try StoreHarness()
