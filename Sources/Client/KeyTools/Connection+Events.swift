@@ -23,7 +23,7 @@ extension Connection: HistoryConnection {
   }
 
   /// Calls `body` with the changes to the keys of a prefix from revision `first` until now, the oldest first, as far as
-  /// they are not compacted. Returns the oldest revision that the store still has.
+  /// they are not compacted. Returns the oldest revision that the store still has, or a later one at which the list had to begin.
   package func forEachChange(
     prefix: [UInt8],
     from first: Int64,
@@ -35,8 +35,9 @@ extension Connection: HistoryConnection {
     request.countOnly = true
     let last = try await range(request).header?.revision ?? 0
     var next = first
+    var oldest: Int64 = 1
     while true {
-      let oldest = try await oldestRevision(reading: probe)
+      oldest = max(oldest, try await oldestRevision(reading: probe))
       next = max(next, oldest)
       guard next <= last else { return oldest }
       do {
@@ -50,7 +51,8 @@ extension Connection: HistoryConnection {
         }
         return oldest
       } catch let error as ClientError where error.code == .compacted {
-        // The store was compacted meanwhile, so the list continues with the revisions that are left.
+        // The list continues with the revisions that are left. The probe misses the compaction of a limited prefix within `prefix`.
+        oldest = max(oldest, error.compactRevision ?? 0)
       }
     }
   }

@@ -62,15 +62,17 @@ package struct KeyUsage: Sendable {
     at revision: Int64,
     progress: (_ done: Int, _ total: Int) throws -> Void = { _, _ in }
   ) async throws {
-    var oldest: Int64?
+    var bounds = HistoryBounds(connection)
     var count = 0
     for try await page in KeyPages<KeyFigures>(connection, prefix: prefix, revision: revision) {
       if count == 0 { count = Int(page.count) }
-      if oldest == nil, let key = page.lastKey {
-        oldest = try await connection.oldestRevision(reading: key)
+      var start: Int = 0
+      while start < page.keyCount {
+        let (keys, oldest) = try await bounds.run(in: page, from: start)
+        let versions = try await Self.versions(of: keys, in: page, at: oldest, connection)
+        add(page, keys: keys, oldest: oldest, versions)
+        start = keys.upperBound
       }
-      let oldest = oldest ?? 1
-      add(page, oldest: oldest, try await Self.versions(of: page, at: oldest, connection))
       try progress(total.keys, count)
     }
     finish()
@@ -98,11 +100,12 @@ package struct KeyUsage: Sendable {
   /// The versions that keys had at the oldest revision, for those of which it is not clear otherwise how many
   /// versions the store has: they existed then, and were changed since.
   private static func versions(
-    of page: KeyFigures,
+    of keys: Range<Int>,
+    in page: KeyFigures,
     at oldest: Int64,
     _ connection: Connection
   ) async throws -> [Int: Int64] {
-    let unclear = page.figures.indices.filter { index in
+    let unclear = keys.filter { index in
       let figure = page.figures[index]
       return figure.createRevision <= oldest && figure.modRevision > oldest
     }
@@ -134,10 +137,17 @@ package struct KeyUsage: Sendable {
     return versions
   }
 
-  /// Adds the next keys. `versions` has the versions of keys at the revision `oldest`, by their index.
-  package mutating func add(_ page: KeyFigures, oldest: Int64, _ versions: [Int: Int64]) {
+  /// Adds the next keys: those of `page` at the positions `keys`, or all. `versions` has their versions at the revision `oldest`,
+  /// by their positions.
+  package mutating func add(
+    _ page: KeyFigures,
+    keys: Range<Int>? = nil,
+    oldest: Int64,
+    _ versions: [Int: Int64]
+  ) {
     page.names.withUnsafeBytes { names in
-      for (index, figure) in page.figures.enumerated() {
+      for index in keys ?? page.figures.indices {
+        let figure: KeyFigures.Figure = page.figures[index]
         let name = UnsafeRawBufferPointer(rebasing: names[page.range(index)])
         var sum = Sum()
         sum.keys = 1

@@ -3,6 +3,7 @@
 import concurrent.futures
 import json
 import os
+import re
 import subprocess
 import time
 
@@ -84,6 +85,35 @@ def test_rewrites_cost_only_the_teams_own_history(stubs, flags):
         assert "has been compacted" in old_value(member, "noisy/first", first, *ROOT).stderr
         assert 0 < listed(member, "noisy")["prefix:noisy/"]["history_bytes"] < QUOTA
         assert succeed(member, *ROOT, "alarm", "list").stdout == ""
+
+
+def test_history_and_usage_of_keys_around_a_compacted_prefix(member):
+    limit(member, "set --prefix=noisy/ --bytes=1MB")
+    root = Session(member, "root")
+    for key in ("early", "early", "early", "last", "last"):
+        root.put(key)
+    rewrite(member)
+
+    def history(*words: str) -> subprocess.CompletedProcess:
+        return martletctl(member, *ROOT, "history", *words)
+
+    def oldest(done: subprocess.CompletedProcess) -> int:
+        return int(re.findall(r"the history before revision (\d+) has been compacted", done.stderr)[0])
+
+    def version(key: str, revision: int = 0) -> int:
+        return root.call(root.kv.Range, root.pb.RangeRequest(key=key.encode(), revision=revision)).kvs[0].version
+
+    assert "compacted" not in history("--prefix", "quiet/").stderr
+    newest = root.put("newest")
+    everything = history("--prefix", "", "--limit=1")
+    assert "newest" in everything.stdout and 1 < oldest(everything) < newest
+
+    def counts_the_versions_that_are_left() -> bool:
+        left = version("noisy/large") - version("noisy/large", oldest(history("--prefix", "", "--limit=1")))
+        entries = json.loads(martletctl(member, *ROOT, "usage", "-w", "json").stdout)["entries"]
+        return {entry["name"]: entry["old_versions"] for entry in entries} == {
+            "early": 2, "last": 1, "newest": 0, "noisy/": left, "quiet/": version("quiet/other") - 1}
+    eventually("the usage after the last compaction", counts_the_versions_that_are_left)
 
 
 @pytest.mark.exhaustive
