@@ -157,6 +157,17 @@ def test_etcd_has_no_limits_and_settings(admin):
     assert admin.export() == {"roles": {}, "users": {}}
 
 
+def test_limits_of_a_later_level_are_refused_before_any_change(tmp_path):
+    with Member("martlet", [FAST_HASHES, "--max-feature-level=8"]) as member:
+        admin = Administrator(member, tmp_path)
+        before = admin.export()
+        for limit, flags in (("role: shop, rate: 5", ["--dry-run"]), ("user: alice, leases: 5", [])):
+            refused = admin.apply(f"{ACCESS}limits:\n  - {{{limit}}}\n", *flags, code=INVALID)
+            assert "cluster.yaml:14: limits of roles" in refused.stderr
+        assert admin.export() == before
+        admin.apply(ACCESS + "limits:\n  - {user: alice, rate: 5, leases: 0}\n")
+
+
 def test_a_refused_file_changes_nothing(admin):
     admin.ctl("user", "add", "bob", "--no-password")
     before = admin.export()

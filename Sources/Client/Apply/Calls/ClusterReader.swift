@@ -94,14 +94,21 @@ package struct ClusterReader: Sendable {
     return responses.compactMap { $0 }
   }
 
-  /// Returns the file with its settings as the cluster would store them. Throws `FileProblems` if the server lacks a section,
-  /// or finds a setting invalid.
+  /// Returns the file with its settings as the cluster would store them. Throws `FileProblems` if the server lacks a section
+  /// or a kind of limit, or finds a setting invalid.
   package func checked(_ file: ClusterFile, for present: Observation) async throws -> ClusterFile {
     var problems = FileProblems()
     let settings = (file.settings ?? [:]).sortedByKey
     let lines: [Int] = settings.map(\.value.line) + (file.limits ?? [:]).values.map(\.line)
     if !present.isMartlet, let line = lines.min() {
       problems.add("this server has no limits and settings; they require Martlet", line: line)
+      throw problems
+    }
+    if let line = try await lineOfUnsupportedLimit(in: file, present) {
+      problems.add(
+        "limits of roles, read-rate, write-rate and leases require feature level 9; finish the upgrade to Martlet 0.8.0",
+        line: line
+      )
       throw problems
     }
     guard !settings.isEmpty else { return file }
@@ -124,6 +131,23 @@ package struct ClusterReader: Sendable {
     }
     try problems.throwIfAny()
     return checked
+  }
+
+  /// The first line with a limit that the cluster's feature level lacks.
+  private func lineOfUnsupportedLimit(
+    in file: ClusterFile,
+    _ present: Observation
+  ) async throws -> Int? {
+    let lines: [Int] = (file.limits ?? [:]).compactMap { subject, limit in
+      subject.needsLevel9(for: limit.value) ? limit.line : nil
+    }
+    // An existing limit proves the level without a report, which waits for members that do not respond.
+    let isProven: Bool = present.state.limits.contains { $0.key.needsLevel9(for: $0.value) }
+    guard !lines.isEmpty, !isProven else { return nil }
+    let report: Martletpb.ClusterReportResponse? =
+      try await readIfServed("Reports/ClusterReport", Martletpb.ClusterReportRequest())
+    guard let report, report.featureLevel < 9 else { return nil }
+    return lines.min()
   }
 
   /// The user as whom the cluster knows this connection, given the name in its credentials. Nil if that is unknown, as behind

@@ -20,6 +20,13 @@ package struct LimitSubject: Hashable, Comparable, Sendable, CustomStringConvert
   static let countMax: Int = 1000
   static let nameBytesMax: Int = 512
 
+  /// Whether a limit with these values needs the feature level of Martlet 0.8.0.
+  func needsLevel9(for values: LimitValues) -> Bool {
+    values.contains { resource, value in
+      value > 0 && (kind == .role || [.readRate, .writeRate, .leases].contains(resource))
+    }
+  }
+
   package var description: String { "\(kind.rawValue) \(name)" }
 
   package static func < (left: LimitSubject, right: LimitSubject) -> Bool {
