@@ -8,6 +8,7 @@ from harness import Cluster, Member, etcdctl
 from member_tools import succeed
 from support import fixtures
 from support.machines import Switch
+from support.teams import add_teams
 
 api = fixtures.api
 pytestmark = pytest.mark.slow
@@ -43,6 +44,28 @@ def test_a_user_who_may_read_all_leased_keys_lists_the_leases(size):
         assert "found 1 leases" in succeed(member, "--user=app:a", "lease", "list").stdout
         succeed(member, "--user=root:r", "put", "other", "v", "--ttl=600")
         assert "permission denied" in etcdctl(member, "--user=app:a", "lease", "list", check=False).stderr
+
+
+def test_a_team_does_not_learn_the_unprotected_leases_of_another():
+    with Cluster("martlet", 1, ["--bcrypt-cost=4"]) as cluster:
+        member = cluster.members[0]
+        add_teams(member)
+
+        def run(user: str, words: str) -> list[str]:
+            return succeed(member, f"--user={user}:{user}", *words.split()).stdout.split()
+
+        def listed(user: str) -> set[str]:
+            return set(run(user, "lease list")[3:])
+
+        run("root", "user add colleague:colleague")
+        run("root", "user grant-role colleague quiet")
+        quiet, noisy, root = (run(user, "lease grant 600")[1] for user in ("quiet", "noisy", "root"))
+        assert listed("noisy") == {noisy, root}
+        assert listed("colleague") == {quiet, root}
+        assert listed("root") == {quiet, noisy, root}
+        run("root", "role grant-permission noisy --prefix read quiet/")
+        run("quiet", f"put quiet/a v --lease={quiet}")
+        assert listed("noisy") == {quiet, noisy, root}
 
 
 def test_a_learner_and_the_known_peers():

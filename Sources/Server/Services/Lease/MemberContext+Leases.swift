@@ -1,6 +1,8 @@
 import MartletAuth
 import MartletBase
 import MartletLease
+import MartletMVCC
+import MartletMember
 import MartletProto
 
 /// A request for the times of a lease.
@@ -59,13 +61,29 @@ extension MemberContext {
     }
   }
 
-  /// Writes a whole `LeaseLeasesResponse`, with the leases that expire first in front, as in etcd.
-  func encodeLeaseList(into reply: inout ByteWriter) {
+  /// Writes a whole `LeaseLeasesResponse`, with the leases that expire first in front, as in etcd. `user` is nil
+  /// for root, and while authentication is off.
+  func encodeLeaseList(for user: UserAccess?, into reply: inout ByteWriter) {
     Etcdserverpb.LeaseLeasesResponse(header: responseHeader).encode(into: &reply)
-    for lease in leases.all() {
+    for lease in user.map({ listedLeases(for: $0) }) ?? leases.all() {
       let start: Int = reply.count
       reply.append(field: Self.idField, varint: lease.rawValue)
       reply.closeField(Self.leasesField, since: start)
+    }
+  }
+
+  /// Omits the leases without keys of users who have only other roles, none of them root. Only its keys protect a lease, so
+  /// whoever knows the ID of such a one can revoke it, or attach a key that keeps its owner from renewing it.
+  private func listedLeases(for user: UserAccess) -> [LeaseID] {
+    let roles = Set<AuthName>(user.roles)
+    var strangers: Set<UserKey> = []
+    for other in auth.current.users where !other.isRoot && !other.roles.isEmpty {
+      if roles.isDisjoint(with: other.roles) { strangers.insert(UserKey(other.name)) }
+    }
+    return leases.all().filter { lease in
+      guard let owner = leases.stored(lease)?.owner else { return false }
+      let isEmpty: Bool = leases.allKeysSatisfy(of: lease) { _ in false }
+      return !isEmpty || !strangers.contains(owner)
     }
   }
 }

@@ -42,8 +42,8 @@ enum ReadRequest: Sendable {
       member.encodeMemberList(into: &reply)
     case .leaseTimes(let query, let times):
       member.encode(times, for: query, into: &reply)
-    case .leaseList:
-      member.encodeLeaseList(into: &reply)
+    case .leaseList(let user):
+      member.encodeLeaseList(for: user, into: &reply)
     case .range, .rangeStream, .txn, .onLoop:
       preconditionFailure("not a read for the pool: \(self)")
     }
