@@ -33,6 +33,7 @@ final class HTTP1Handler: ChannelDuplexHandler, DrainableConnection {
   private let peer: String
   private let identity: PeerIdentity?
   private let isSecure: Bool
+  private let openingTime: UInt64 = NIODeadline.now().uptimeNanoseconds
   private var state = State.idle
   /// The work on the latest request that was given to the handler.
   private var work: Task<Void, Never>?
@@ -73,6 +74,12 @@ final class HTTP1Handler: ChannelDuplexHandler, DrainableConnection {
 
   /// A stream of messages keeps buffers of the size of its longest one.
   var heldBytes: Int { min(requestBytes, 2 * configuration.httpBodyBytesMax) + relayed.weight }
+
+  var use: ConnectionUse {
+    let isIdle: Bool = if case .idle = state { !reader.isWithinRequest } else { false }
+    let user: [UInt8] = [UInt8]((identity?.commonName ?? "").utf8)
+    return ConnectionUse(peer: peer, user: user, isIdle: isIdle, openingTime: openingTime)
+  }
 
   func drain() {
     switch state {

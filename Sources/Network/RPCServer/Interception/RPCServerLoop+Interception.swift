@@ -113,10 +113,11 @@ extension ServerCall {
     loop.knownSlot(id).flatMap { $0.api == nil ? nil : $0.request }
   }
 
-  /// Records the caller's name for the interceptors.
+  /// Records the caller's name for the interceptors, and as the source of its connection.
   package func noteUser(_ name: [UInt8]) {
     guard let slot = loop.knownSlot(id), slot.api != nil else { return }
     name.withUnsafeBytes { slot.request.setUser($0) }
+    if slot.connection?.tokenUser.isEmpty == true { slot.connection?.tokenUser = name }
   }
 
   /// Records the revision that the request has written, in place of the one in its response.

@@ -25,7 +25,7 @@ package struct MemoryPolicy: Sendable {
     floorBytes = limitBytes / 16 / loopCount
   }
 
-  /// How many of an event loop's connections to close. `weights` are theirs, in descending order.
+  /// How many of an event loop's connections to close. `weights` are theirs, in the order of closing.
   package func closedCount(weights: [Int], usedBytes: Int) -> Int {
     guard usedBytes > markBytes else { return 0 }
     let isCritical = usedBytes > markBytes + reserveBytes / 2

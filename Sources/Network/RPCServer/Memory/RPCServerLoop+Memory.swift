@@ -24,7 +24,7 @@ extension RPCServerLoop {
     if !awaitsRelief { awaitsRelief = configuration.memoryGuard?.measure() ?? false }
   }
 
-  /// Closes the heaviest connections if memory is short. No connection may be in the middle of reading or writing.
+  /// Closes the heaviest connections of the heaviest sources if memory is short. No connection may be in the middle of reading or writing.
   func relieveMemory() {
     eventLoop.assertInEventLoop()
     awaitsRelief = false
@@ -35,8 +35,10 @@ extension RPCServerLoop {
     }
     for index in freeSlots { slots[Int(index)].reader = MessageReader() }
     // Of equal connections the newest go first, so that a flood spares the established clients.
-    let ranked = meters.values.map { (meter: $0, weight: $0.weight) }
+    let byWeight = meters.values.map { (meter: $0, weight: $0.weight) }
       .sorted { ($0.weight, $0.meter.start) > ($1.weight, $1.meter.start) }
+    let ranked = FairShare.rank(byWeight) { ($0.meter.connection?.use.source, $0.weight) }
+      .map { $0.connection }
     let weights = ranked.map { $0.weight }
     func closedCount() -> Int {
       memory.policy.closedCount(weights: weights, usedBytes: memory.usedBytes())

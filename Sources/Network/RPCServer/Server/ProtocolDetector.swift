@@ -12,6 +12,7 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, Dr
 
   private let loop: RPCServerLoop
   private let listener: ListenerRole
+  private let openingTime: UInt64 = NIODeadline.now().uptimeNanoseconds
   private var identity: PeerIdentity?
   /// Nil when the client has an identity, or needs none.
   private var restriction: AnonymousAccess?
@@ -38,6 +39,11 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, Dr
   }
 
   var heldBytes: Int { gathered.readableBytes }
+
+  var use: ConnectionUse {
+    let peer: String = channel?.remoteAddress?.text ?? ""
+    return ConnectionUse(peer: peer, user: [], isIdle: false, openingTime: openingTime)
+  }
 
   func drain() {
     closeNow()

@@ -27,6 +27,7 @@ package final class RPCServer: Sendable {
   private let loopsByEventLoop: [ObjectIdentifier: RPCServerLoop]
   private let listeners = Mutex<[any Channel]>([])
   private let connectionCount = Atomic<Int>(0)
+  private let evictor: ConnectionEvictor?
   private let refusals: RefusalReport
   private let localCallCount = Atomic<UInt>(0)
 
@@ -46,6 +47,7 @@ package final class RPCServer: Sendable {
     loops = group.makeIterator().map { eventLoop in
       RPCServerLoop(eventLoop: eventLoop, configuration: configuration)
     }
+    evictor = configuration.evictsConnections ? ConnectionEvictor(loops: loops) : nil
     let cutOffs = RefusalReport(onRefusal)
     for loop in loops { loop.cutOffs = cutOffs }
     loopsByEventLoop = Dictionary(
@@ -86,7 +88,7 @@ package final class RPCServer: Sendable {
       .childChannelOption(.maxMessagesPerRead, value: 1)
       .childChannelOption(.recvAllocator, value: GrowingReceiveBuffer())
       .childChannelInitializer { channel in
-        channel.eventLoop.makeCompletedFuture { try self.accept(channel, role, setup) }
+        self.admit(channel).flatMapThrowing { try self.accept(channel, role, setup) }
       }
     if options.reusesPort, case .host = address {
       bootstrap = bootstrap.serverChannelOption(
@@ -139,17 +141,31 @@ package final class RPCServer: Sendable {
     return sum
   }
 
-  private func accept(_ channel: any Channel, _ role: ListenerRole, _ setup: ChannelSetup?) throws {
-    guard let loop = loopsByEventLoop[ObjectIdentifier(channel.eventLoop)] else {
-      throw ChannelError.operationUnsupported
-    }
+  /// Counts a new connection. Fails if there is no room for it.
+  private func admit(_ channel: any Channel) -> EventLoopFuture<Void> {
     let count = connectionCount.add(1, ordering: .relaxed).newValue
     channel.closeFuture.whenComplete { _ in
       self.connectionCount.subtract(1, ordering: .relaxed)
     }
-    guard count <= configuration.connectionsMax else {
-      refusals.note("the limit of \(configuration.connectionsMax) connections is reached")
-      throw ChannelError.inappropriateOperationForState
+    let excess: Int = count - configuration.connectionsMax
+    guard excess > 0 else { return channel.eventLoop.makeSucceededVoidFuture() }
+    guard let evictor, excess <= ConnectionEvictor.excessMax else {
+      return channel.eventLoop.makeFailedFuture(refuse())
+    }
+    let peer: String = channel.remoteAddress?.text ?? ""
+    return channel.eventLoop.makeFutureWithTask {
+      guard await evictor.makeRoom(for: peer, excess: excess) else { throw self.refuse() }
+    }
+  }
+
+  private func refuse() -> ChannelError {
+    refusals.note("the limit of \(configuration.connectionsMax) connections is reached")
+    return .inappropriateOperationForState
+  }
+
+  private func accept(_ channel: any Channel, _ role: ListenerRole, _ setup: ChannelSetup?) throws {
+    guard let loop = loopsByEventLoop[ObjectIdentifier(channel.eventLoop)] else {
+      throw ChannelError.operationUnsupported
     }
     if configuration.memoryGuard != nil {
       try channel.pipeline.syncOperations.addHandler(ConnectionMeter(loop))

@@ -12,6 +12,7 @@ protocol DrainableConnection: AnyObject {
   func closeNow()
   /// About how much memory its requests and responses take, in bytes.
   var heldBytes: Int { get }
+  var use: ConnectionUse { get }
 }
 
 /// The gRPC server of one event loop: the services, and the running calls of all connections that
@@ -54,6 +55,8 @@ package final class RPCServerLoop: @unchecked Sendable {
   @exclusivity(unchecked) var requests: ContiguousArray<RequestStatistics> = []
   /// All open connections, whatever their protocol.
   private(set) var connections: [ObjectIdentifier: any DrainableConnection] = [:]
+  /// The connections that are closing to make room for others, with the timers that end their grace periods.
+  var evicted: [ObjectIdentifier: Scheduled<Void>] = [:]
   private(set) var isDraining = false
   /// Whether the process may make calls to itself. It still may during a drain, because calls of connections depend on
   /// them.
@@ -227,6 +230,7 @@ extension RPCServerLoop {
 
   func leave(_ connection: any DrainableConnection) {
     connections[ObjectIdentifier(connection)] = nil
+    evicted.removeValue(forKey: ObjectIdentifier(connection))?.cancel()
     guard isDraining, connections.isEmpty else { return }
     drained?.succeed()
     drained = nil

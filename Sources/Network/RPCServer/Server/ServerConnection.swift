@@ -18,6 +18,8 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
   /// See `ServerCall.peerCommonName`.
   let peerCommonName: String?
   let identity: PeerIdentity?
+  /// The user of the first call with a valid token; empty before that.
+  @exclusivity(unchecked) var tokenUser: [UInt8] = []
   let listener: ListenerRole
   let relayed = RelayedBytes()
   /// In nanoseconds of the loop's clock.
@@ -87,6 +89,17 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
   }
 
   var heldBytes: Int { (http2?.heldBytes(requestBytesMax: messageBytesMax) ?? 0) + relayed.weight }
+
+  var use: ConnectionUse {
+    // A certificate counts only from the first call. Leaked clients reconnect without one, and would evict each other forever.
+    let certified: String = authorityBytes.isEmpty ? "" : peerCommonName ?? ""
+    return ConnectionUse(
+      peer: peer.text,
+      user: tokenUser.isEmpty ? [UInt8](certified.utf8) : tokenUser,
+      isIdle: http2?.liveStreamCount == 0,
+      openingTime: openingTime
+    )
+  }
 
   var authority: String { String(decoding: authorityBytes, as: UTF8.self) }
 

@@ -26,6 +26,7 @@ extension RPCServerConfiguration {
       min(source.maxConcurrentStreams, Int(concurrentStreamsMax))
     )
     bufferedBytesPerConnectionMax = source.limits.connectionBufferedBytesMax
+    evictsConnections = true
     memoryGuard = source.memory.processLimitBytes.map { limitBytes in
       let loopCount: Int = source.memory.eventLoopCount
       return MemoryGuard(
