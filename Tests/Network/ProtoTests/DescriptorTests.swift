@@ -56,12 +56,12 @@ struct DescriptorTests {
 
   @Test
   func servicesAndRoutes() {
-    #expect(ServiceDescriptor.all.count == 24)
+    #expect(ServiceDescriptor.all.count == 25)
     #expect(ServiceDescriptor.kv.methods.map(\.name).first == "Range")
     let paths = ServiceDescriptor.all.flatMap { $0.methods.map(\.path) }
     #expect(Set(paths).count == paths.count && paths.contains("/etcdserverpb.Lease/LeaseKeepAlive"))
     let routes = ServiceDescriptor.all.flatMap { $0.methods.flatMap(\.jsonRoutes) }
-    #expect(Set(routes).count == routes.count && routes.count == 78)
+    #expect(Set(routes).count == routes.count && routes.count == 81)
     #expect(routes.allSatisfy { $0.hasPrefix("/v3/") })
     let watch = ServiceDescriptor.watch.methods[0]
     #expect(watch.isClientStreaming && watch.isServerStreaming)

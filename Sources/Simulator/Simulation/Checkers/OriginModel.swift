@@ -69,7 +69,8 @@ extension SimulatedMember {
       let expected = model.revision(at: time, current: current, compacted: compacted)
       let found: Revision? = try store.revision(at: time).revision
       guard found == expected || isCompactedAway(after: expected, through: found) else {
-        throw Violation(.origin, "\(node.name) finds a wrong revision for \(time)")
+        let texts = [found, expected].map { $0.map { "\($0)" } ?? "none" }
+        throw Violation(.origin, "\(node.name) finds \(texts[0]) for \(time), not \(texts[1])")
       }
     }
   }

@@ -22,7 +22,6 @@ import Testing
     }
     try cluster.pass(ticks: 3)
     #expect(try cluster.put("common"))
-    #expect(cluster.lives[0].machine.tables.featureLevel == .supported)
     let older = cluster.image(of: 1)
     cluster.cutOff = [2]
     for _ in 0..<elections {

@@ -75,6 +75,9 @@ struct FlagTableTests {
       // Except that it takes precedence over the cluster's setting.
       var expected = ServerConfiguration()
       if ClusterSetting(rawValue: flag.name) != nil { expected.restatedDefaults = [flag.name] }
+      // These two no longer follow the memory limit once they are set.
+      if flag.name == "store-cache-bytes" { expected.storeCacheBytes = 64 << 20 }
+      if flag.name == "backup-buffer-bytes" { expected.backupBufferBytes = 256 << 20 }
       #expect(loaded.configuration == expected, "--\(flag.name)")
       #expect(loaded.notices.isEmpty, "--\(flag.name)")
     }
