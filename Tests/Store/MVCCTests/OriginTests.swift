@@ -106,6 +106,25 @@ struct OriginTests {
     }
   }
 
+  @Test func aRangeCompactionDoesNotAdvanceTheEarliestTime() throws {
+    let harness = try open()
+    try harness.put("other", "from before the first time")
+    for number in 3...200 as ClosedRange<Int64> {
+      try harness.write("team/key", Self.origin(number))
+    }
+    harness.store.withApplyBatch {
+      harness.store.compactRange(
+        key: Array("team/".utf8),
+        end: Array("team0".utf8),
+        at: Revision(200)
+      )
+    }
+    try harness.finishCompaction()
+    let found = try harness.find(Self.time(50))
+    try #require(found[1] == Self.start + 3)
+    #expect(try harness.range("other", revision: found[0]).kvs.count == 1)
+  }
+
   @Test func aRaisedRevisionHasTheTimeOfTheLastChange() throws {
     let original = try open()
     for number in 2...200 as ClosedRange<Int64> {

@@ -49,7 +49,7 @@ struct OriginPruner {
     }
     var new: [OriginRecord]
     do throws(StorageError) {
-      new = try pruned(old, before: next)
+      new = try pruned(old, areFirst: places.lowerBound == 0, before: next)
     } catch {
       guard isCurrent else { return true }
       throw error.isDamage ? store.damage.note(error) : error
@@ -84,13 +84,15 @@ struct OriginPruner {
   /// Encodes the runs of `records` that are still needed. `next` is the first revision of the following record.
   private func pruned(
     _ records: [OriginRecord],
+    areFirst: Bool,
     before next: Int64
   ) throws(StorageError) -> [OriginRecord] {
     var chunks: [OriginChunk] = []
     for record in records { chunks.append(try store.load(record)) }
-    // The run that was the newest at the compacted revision stays: it has the time from which the history can be read.
-    let oldestReadable =
-      compacted < next ? chunks.compactMap { $0.run(notAfter: compacted)?.first }.last : nil
+    // The run with the time from which the history can be read stays: the newest at the compacted revision, or else the first.
+    let runsAtCompaction = chunks.compactMap { $0.run(notAfter: compacted) }
+    let firstRun = areFirst ? chunks.first?.runs.first : nil
+    let oldestReadable: Int64? = compacted < next ? (runsAtCompaction.last ?? firstRun)?.first : nil
     let reader = store.storage.base.makeReader()
     let encoder = OriginEncoder()
     var random = SeededGenerator(seed: UInt64(truncatingIfNeeded: compacted &+ next))
