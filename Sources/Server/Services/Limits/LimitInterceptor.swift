@@ -17,6 +17,8 @@ final class LimitInterceptor: AdmittingInterceptor {
 
   /// Beyond this number, rejections are sent at once.
   private static let delayedMax: Int = 4096
+  /// The response to a delete waits only if it or its request has this many bytes.
+  private static let largeDeleteBytesMin: Int = 1024
 
   private let limiter: Limiter
   private let users: LimitedUsers
@@ -112,6 +114,25 @@ final class LimitInterceptor: AdmittingInterceptor {
     // The events of a gRPC watch are charged as they are sent.
     guard request.readsData || request.api == .v2 else { return }
     for limit in user.readLimits { limit.charge(max(0, request.bytesOut - paid), at: request.time) }
+  }
+
+  /// How long to hold back the response to a delete that is done, in nanoseconds. No rate rejects a delete, so only this slows
+  /// down a client that repeats large ones.
+  @inline(__always)
+  func deleteDelay(responseBytes: Int, on call: ServerCall) -> UInt64 {
+    guard hasSeenLimitedUser, let request = call.clientRequest, request.kind == .delete else {
+      return 0
+    }
+    let writesMuch: Bool = request.bytesIn >= Self.largeDeleteBytesMin
+    let readsMuch: Bool = responseBytes >= Self.largeDeleteBytesMin
+    guard writesMuch || readsMuch, let user = users.find(request.user) else { return 0 }
+    let now: UInt64 = MonotonicTime.now.nanoseconds
+    var debt: UInt64 = 0
+    for rule in user.rules {
+      if writesMuch { debt = max(debt, rule.account.bytesWritten.debtNanoseconds(at: now)) }
+      if readsMuch { debt = max(debt, rule.account.bytesRead.debtNanoseconds(at: now)) }
+    }
+    return min(debt, RateLimit.delayMax)
   }
 
   // MARK: Long responses and watch events

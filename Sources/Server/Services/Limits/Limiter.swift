@@ -79,8 +79,8 @@ package final class Limiter: Sendable {
       var use = Martletpb.LimitUse(limit: limit)
       use.rate = account.requests.rate(at: now)
       use.watches = watches.withLock { Self.sum($0, of: users) }
-      use.readRate = account.bytesRead.rate(at: now)
-      use.writeRate = account.bytesWritten.rate(at: now)
+      use.readRate = account.bytesRead.use(at: now)
+      use.writeRate = account.bytesWritten.use(at: now)
       use.leases = Int64(member.leases.count(ownedBy: users))
       return Usage(use, rejections: account.rejectionCounts)
     }

@@ -90,6 +90,11 @@ package final class RateLimit: Sendable {
     return Int64(Self.rate(windowCount.load(ordering: .relaxed), in: now - start))
   }
 
+  /// Like `rate`, but at least the limit while it is overdrawn, because the debt then takes all new tokens.
+  package func use(at now: UInt64) -> Int64 {
+    max(rate(at: now), isOverdrawn(at: now) ? Int64(limit.load(ordering: .relaxed)) : 0)
+  }
+
   private func count(_ amount: UInt64, at now: UInt64) {
     let start = windowStart.load(ordering: .relaxed)
     if now >= start + Self.second,
