@@ -13,6 +13,7 @@ from cluster_load import eventually
 from harness import STEADY, Cluster, Member, etcd_program, etcdctl
 from member_tools import fail, martletctl, succeed, tool
 from support.load_clients import top
+from support.releases import run_release
 from support.sessions import Session, refusal
 from support.status import Operator
 from support.teams import (
@@ -201,6 +202,52 @@ def test_bytes_written_are_limited(member):
     noisy.put("noisy/small")
 
 
+@pytest.mark.parametrize("rate", ["write-rate", "read-rate"])
+def test_large_deletes_pass_but_wait_for_the_rate(member, rate):
+    noisy = Session(member, "noisy")
+    put(noisy, "noisy/large", bytes(20_000))
+    limit(member, f"set --role=noisy --{rate}=10")
+    key = b"noisy/" + b"k" * 20_000 if rate == "write-rate" else b"noisy/large"
+    request = noisy.pb.TxnRequest(
+        compare=[{"key": key, "target": "MOD", "mod_revision": 1}],
+        success=[{"request_delete_range": {"key": key}}], failure=[{"request_range": {"key": key}}])
+    first = noisy.call(noisy.kv.Txn, request)
+    assert not first.succeeded
+    # A stall can only lengthen the wait.
+    start = time.monotonic()
+    assert noisy.call(noisy.kv.Txn, request).responses == first.responses
+    assert time.monotonic() - start > 0.9
+    assert noisy.call(noisy.kv.DeleteRange, noisy.pb.DeleteRangeRequest(key=b"noisy/large")).deleted == 1
+    # The bytes have left the window in which the rate is measured, but are not repaid.
+    eventually("a use of 100 %", lambda: listed(member, "noisy")["role:noisy"]["used"][rate.replace("-", "_")] == 10)
+
+
+def test_a_limit_of_leases_reserves_them_for_the_role(member):
+    for words in ("user add colleague:colleague", "user grant-role colleague quiet"):
+        succeed(member, *ROOT, *words.split())
+    quiet, colleague, noisy, root = (Session(member, user) for user in ("quiet", "colleague", "noisy", "root"))
+
+    def revoke(session: Session, lease: int) -> None:
+        session.call(session.stubs.LeaseStub(session.channel).LeaseRevoke, session.pb.LeaseRevokeRequest(ID=lease))
+
+    def share(lease: int, session: Session, key: str) -> None:
+        session.put(key, lease)
+        revoke(session, lease)
+
+    limit(member, "set --user=quiet --leases=10")
+    share(grant(quiet), noisy, "noisy/a")
+    lease = grant(quiet)
+    limit(member, "set --role=quiet --leases=10")
+    attach = noisy.pb.TxnRequest(success=[{"request_put": {"key": b"noisy/a", "lease": lease}}])
+    for call in (lambda: noisy.put("noisy/a", lease), lambda: noisy.call(noisy.kv.Txn, attach), lambda: revoke(noisy, lease)):
+        assert refusal(call).code() == grpc.StatusCode.PERMISSION_DENIED
+    share(lease, quiet, "quiet/a")
+    share(grant(quiet), colleague, "quiet/a")
+    share(grant(quiet), root, "other")
+    share(grant(root), quiet, "quiet/a")
+    share(grant(noisy), quiet, "quiet/a")
+
+
 def test_only_one_of_concurrent_lists_exceeds_the_bytes_read(member):
     noisy = Session(member, "noisy")
     fill(noisy, "noisy/list/", 2000, bytes(300))
@@ -255,8 +302,18 @@ def test_new_limits_wait_for_the_level(stubs):
     with Member("martlet", [*FLAGS, "--max-feature-level=8"]) as member:
         add_teams(member)
         for words in ("--role=noisy --rate=1", "--user=noisy --leases=1", "--user=noisy --read-rate=1MB"):
-            fail(member, "feature level is too low", *ROOT, "limit", "set", *words.split())
+            fail(member, "finish the upgrade", *ROOT, "limit", "set", *words.split())
         assert limit(member, "set --user=noisy --rate=9") == "Limit of user noisy: rate 9/s\n"
+
+
+@pytest.mark.release
+def test_a_released_member_needs_the_upgrade_for_new_limits():
+    with run_release(Member("martlet")) as member:
+        succeed(member, "role", "add", "noisy")
+        succeed(member, "user", "add", "noisy", "--no-password")
+        fail(member, "finish the upgrade", "limit", "set", "--role=noisy", "--rate=1")
+        for value in ("--leases=1", "--read-rate=1MB", "--write-rate=1MB"):
+            fail(member, "upgrade all members first", "limit", "set", "--user=noisy", value)
 
 
 def test_top_names_few_large_lists_and_many_leases_first(member):

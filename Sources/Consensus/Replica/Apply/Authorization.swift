@@ -49,17 +49,20 @@ extension AccessChecker {
 }
 
 extension UserAccess {
-  /// Whether the user has the permissions for all keys that a request touches. A request that cannot be
+  /// Whether the user has the permissions for all keys and leases that a request touches. A request that cannot be
   /// decoded touches none, and is ignored when it is applied.
   func permits(
     _ operation: ReplicatedOperation,
     _ request: InternalRequest,
     _ context: ApplyContext,
     leases: LeaseRegistry,
-    store: Store
+    store: Store,
+    limits: LimitScopes
   ) -> Bool {
+    let name: UnsafeRawBufferPointer = request.username
     let leaseKeys: UserAccess.LeaseKeys = { lease, body in
-      leases.allKeysSatisfy(of: lease, progress: { store.noteSteps($0) }, body)
+      if limits.reserves(lease, in: leases, against: name, roles: roles) { return false }
+      return leases.allKeysSatisfy(of: lease, progress: { store.noteSteps($0) }, body)
     }
     switch operation {
     case .put:

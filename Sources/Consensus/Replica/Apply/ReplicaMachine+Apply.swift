@@ -145,7 +145,16 @@ extension ReplicaMachine {
     do throws(AuthError) {
       guard let user = try publisher.access.authorize(operation, request, at: tables.featureLevel)
       else { return }
-      guard user.permits(operation, request, context, leases: leases, store: store) else {
+      guard
+        user.permits(
+          operation,
+          request,
+          context,
+          leases: leases,
+          store: store,
+          limits: publisher.limits
+        )
+      else {
         throw .permissionDenied
       }
     } catch {

@@ -1,4 +1,5 @@
 package import MartletAuth
+import MartletBase
 package import MartletLease
 package import MartletMVCC
 package import MartletProto
@@ -30,6 +31,22 @@ package struct LimitScopes {
       .map { UserKey($0.name) }
     usersByRole[limit.name] = users
     return users
+  }
+
+  /// Whether a user with `roles` may neither attach keys to a lease nor revoke it. A role with a limit of leases reserves those of
+  /// its users. Without such a limit, only its keys protect a lease, as in etcd, where unrelated users may share one.
+  func reserves(
+    _ lease: LeaseID,
+    in leases: LeaseRegistry,
+    against name: UnsafeRawBufferPointer,
+    roles: [AuthName]
+  ) -> Bool {
+    guard table.limitsLeases, let key = leases.stored(lease)?.owner, key != .none,
+      key != UserKey(name), let owner = auth.users.first(where: { UserKey($0.name) == key })
+    else { return false }
+    let reserving: [Martletpb.Limit] = table.limits(ofUser: owner.name, roles: owner.roles)
+      .filter { $0.subject == .role && $0.leases > 0 }
+    return !reserving.isEmpty && !reserving.contains { roles.contains($0.name) }
   }
 
   /// The limit that allows the user no further lease; nil if there is none.
