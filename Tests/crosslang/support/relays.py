@@ -66,6 +66,11 @@ class RelayedMember(Member, Relay):
         Member.__init__(self, *arguments, **options)
         Relay.__init__(self, self.peer_port, free_port())
 
+    def open_port(self) -> None:
+        """At the member's present peer port, which a test may have changed."""
+        self.outer_port = self.peer_port
+        super().open_port()
+
     def command(self) -> list[str]:
         flag = "--listen-peer-urls="
         return [f"{word.partition('://')[0]}://127.0.0.1:{self.hidden_port}" if word.startswith(flag) else word
