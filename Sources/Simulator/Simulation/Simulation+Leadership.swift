@@ -93,6 +93,8 @@ extension Simulation {
 extension SimulatedMember {
   func notePriority(of peer: SimulatedNode) {
     guard let plan = simulation.leadershipPlan else { return }
+    // The transport learns a priority only from the greeting at the peer's own port.
+    guard simulation.settling?.has(.unreachablePort, peer) != true else { return }
     machine.peer(peer.id, hasPriority: plan.priorities[peer.number])
   }
 

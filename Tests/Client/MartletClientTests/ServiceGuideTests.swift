@@ -16,7 +16,7 @@ struct ServiceGuideTests {
       }
       let expected = [
         "hello", "1 done", "new job 1", "1 is gone", "cannot decode 2",
-        "7 until 2027-01-02T10:15:30Z", "5 uploads", "1 limit, 5 in total", "uploads is 5",
+        "7 until 2027-01-02T10:15:30Z", "5 uploads", "uploads is 5", "1 limit, 5 in total",
         "led by host-1", "10.0.0.7:80",
       ]
       #expect(lines == expected)
@@ -90,15 +90,17 @@ struct ServiceGuideTests {
     try await cache.wait(for: written.revision)
     print("\(cache["uploads"] ?? 10) uploads")
 
-    // All values at one revision. Later changes do not affect this copy.
-    let content = cache.content
-    print("\(content.count) limit, \(content.values.reduce(0, +)) in total")
-    for entry in content.invalid { print(entry.error.message) }
-
     for try await case .put(let limit) in cache.changes {
       print("\(limit.name) is \(limit.value)")
       break
     }
+    // end
+
+    // begin
+    // All values at one revision. Later changes do not affect this copy.
+    let content = cache.content
+    print("\(content.count) limit, \(content.values.reduce(0, +)) in total")
+    for entry in content.invalid { print(entry.error.message) }
     // end
   }
 
