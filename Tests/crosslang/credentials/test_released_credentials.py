@@ -7,6 +7,9 @@ from managed import ManagedCluster, ManagedMember, program
 from support.credentials import add_user, issue
 from support.releases import run_release
 
+# The last release can join only a cluster at its own level.
+HOLD = "--max-feature-level=8"
+
 
 def start(member: ManagedMember, is_released: bool) -> ManagedMember:
     return (run_release(member) if is_released else member).start()
@@ -17,7 +20,7 @@ def start(member: ManagedMember, is_released: bool) -> ManagedMember:
 def test_a_mixed_cluster_and_its_restore(tmp_path, is_founder_released):
     key, snapshot = tmp_path / "recovery.key", tmp_path / "snapshot.db"
     with ManagedCluster(0) as cluster:
-        first = start(cluster.member("a"), is_founder_released)
+        first = start(cluster.member("a", flags=[HOLD]), is_founder_released)
         add_user(cluster, "app")
         clients = [issue(cluster, "app", tmp_path / "a")]
         cluster.ctl("authority", "recovery-key", str(key))
