@@ -125,6 +125,28 @@ struct OriginTests {
     #expect(try harness.range("other", revision: found[0]).kvs.count == 1)
   }
 
+  @Test func aTimeWithinACompactedRangeDoesNotSelectALaterState() throws {
+    let harness = try open()
+    for number in 2...100 as ClosedRange<Int64> {
+      try harness.write("team/key", Self.origin(number))
+    }
+    try harness.delete("team/key")
+    harness.note(Self.origin(101))
+    for number in 102...200 as ClosedRange<Int64> {
+      try harness.write("other", Self.origin(number))
+    }
+    harness.store.withApplyBatch {
+      harness.store.compactRange(
+        key: Array("team/".utf8),
+        end: Array("team0".utf8),
+        at: Revision(101)
+      )
+    }
+    try harness.finishCompaction()
+    #expect((2..<101).contains(try harness.find(Self.time(50))[0]))
+    #expect(try harness.find(Self.time(101))[0] == 101)
+  }
+
   @Test func aRaisedRevisionHasTheTimeOfTheLastChange() throws {
     let original = try open()
     for number in 2...200 as ClosedRange<Int64> {

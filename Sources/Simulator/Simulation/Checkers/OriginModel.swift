@@ -29,10 +29,10 @@ struct OriginModel {
     while byRevision.count <= revision { byRevision.append(clock == .unknown ? nil : origin) }
   }
 
-  /// The newest revision at `time` in a store that is at `current` and compacted at `compacted`.
-  func revision(at time: Timestamp, current: Int64, compacted: Int64) -> Revision? {
+  /// The newest revision at `time` in a store that is at `current`.
+  func revision(at time: Timestamp, current: Int64) -> Revision? {
     let found = byRevision[...Int(current)].lastIndex { $0.map { $0.time <= time } ?? false }
-    return found.flatMap { $0 >= compacted ? Revision(Int64($0)) : nil }
+    return found.map { Revision(Int64($0)) }
   }
 }
 
@@ -64,25 +64,24 @@ extension SimulatedMember {
     guard !revisions.isEmpty, let time = origins[revisions[revisions.count / 2]]?.time else {
       return
     }
-    let compacted = store.compactedRevision.rawValue
     for time in [time, Timestamp(milliseconds: time.milliseconds - 1)] {
-      let expected = model.revision(at: time, current: current, compacted: compacted)
+      let newest: Revision? = model.revision(at: time, current: current)
+      let expected: Revision? = newest.flatMap { $0 >= store.compactedRevision ? $0 : nil }
       let found: Revision? = try store.revision(at: time).revision
-      guard found == expected || isCompactedAway(after: expected, through: found) else {
+      guard found == expected || isCompactedAway(after: newest, through: found) else {
         let texts = [found, expected].map { $0.map { "\($0)" } ?? "none" }
         throw Violation(.origin, "\(node.name) finds \(texts[0]) for \(time), not \(texts[1])")
       }
     }
   }
 
-  /// Whether compactions of ranges have removed all changes of these revisions, so that the store cannot tell them apart.
+  /// Whether these revisions have changed only keys whose ranges are compacted beyond them. A read of `last` then fails, or has the
+  /// result of `first`.
   private func isCompactedAway(after first: Revision?, through last: Revision?) -> Bool {
-    guard let first, let last, first < last, !store.rangeCompactions.all.isEmpty else {
-      return false
-    }
-    return !simulation.oracle.events.contains { event in
-      event.main > first.rawValue && event.main <= last.rawValue
-        && event.key.withUnsafeBytes { store.hasChange(of: $0, at: Revision(event.main)) }
+    guard let first, let last, first < last else { return false }
+    return simulation.oracle.events.allSatisfy { event in
+      event.main <= first.rawValue || event.main > last.rawValue
+        || oldestRevision(of: Etcdserverpb.RangeRequest(key: event.key)) > last.rawValue
     }
   }
 }

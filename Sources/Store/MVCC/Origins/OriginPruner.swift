@@ -89,10 +89,7 @@ struct OriginPruner {
   ) throws(StorageError) -> [OriginRecord] {
     var chunks: [OriginChunk] = []
     for record in records { chunks.append(try store.load(record)) }
-    // The run with the time from which the history can be read stays: the newest at the compacted revision, or else the first.
-    let runsAtCompaction = chunks.compactMap { $0.run(notAfter: compacted) }
-    let firstRun = areFirst ? chunks.first?.runs.first : nil
-    let oldestReadable: Int64? = compacted < next ? (runsAtCompaction.last ?? firstRun)?.first : nil
+    let boundaries: Set<Int64> = boundaryRuns(in: chunks, areFirst: areFirst, before: next)
     let reader = store.storage.base.makeReader()
     let encoder = OriginEncoder()
     var random = SeededGenerator(seed: UInt64(truncatingIfNeeded: compacted &+ next))
@@ -103,13 +100,30 @@ struct OriginPruner {
       let isWhole = try !reader.hasChanges(in: sample.map { ranges[$0] }).contains(false)
       let areStored = isWhole ? ranges.map { _ in true } : try reader.hasChanges(in: ranges)
       for (run, isStored) in zip(chunk.runs, areStored)
-      where isStored || run.first == oldestReadable {
+      where isStored || boundaries.contains(run.first) {
         if let finished = encoder.append(run, of: chunk, fullBytes: store.originRecordBytes) {
           result.append(finished)
         }
       }
     }
     if let rest = encoder.record { result.append(rest) }
+    return result
+  }
+
+  /// The first revisions of the runs that stay without a change, because they have the time from which the store or a compacted range
+  /// can be read. That is the newest run at the revision of the compaction, or else the first of all.
+  private func boundaryRuns(
+    in chunks: [OriginChunk],
+    areFirst: Bool,
+    before next: Int64
+  ) -> Set<Int64> {
+    let firstRun: OriginChunk.Run? = areFirst ? chunks.first?.runs.first : nil
+    let revisions: [Int64] = [compacted] + store.rangeCompactions.all.map(\.revision)
+    var result: Set<Int64> = []
+    for revision in revisions where revision < next {
+      let newest: OriginChunk.Run? = chunks.compactMap { $0.run(notAfter: revision) }.last
+      if let run = newest ?? firstRun { result.insert(run.first) }
+    }
     return result
   }
 }
