@@ -152,7 +152,8 @@ def test_a_lock_is_held_while_its_command_runs_and_given_back_by_signals() -> No
 
 @pytest.mark.parametrize("number,script,code", [
     # `wait` is what a shell lets a signal interrupt for sure.
-    (signal.SIGTERM, "trap 'echo got; kill $!; exit 3' TERM; sleep 1000 & echo begun; wait", 3),
+    # A child that is forked after the trap loses a signal that arrives before it has reset the handler.
+    (signal.SIGTERM, "sleep 1000 & trap 'echo got; kill $!; exit 3' TERM; echo begun; wait", 3),
     (signal.SIGINT, "echo begun; read line", 0)])
 def test_signals_reach_the_command_of_a_lock(number: int, script: str, code: int) -> None:
     """SIGTERM is handed on. SIGINT comes from a terminal, which gives it to the command itself, and is
