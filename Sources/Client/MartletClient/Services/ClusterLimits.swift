@@ -191,35 +191,14 @@ public struct ClusterLimits: Sendable {
 
   private func set(_ limit: Martletpb.Limit) async throws(ClientError) -> Bool {
     let request = Martletpb.SetLimitRequest(limit: limit)
-    let response: Martletpb.SetLimitResponse
-    do throws(ClientError) {
-      response = try await scope.call("Limits/SetLimit", .write) {
-        attempt async throws(RPCError) in
-        try await LimitsClient(attempt.client).setLimit(request, options: attempt.options)
-      }
-    } catch {
-      throw error.askingForUpgrade
+    let response = try await scope.call("Limits/SetLimit", .write) {
+      attempt async throws(RPCError) in
+      try await LimitsClient(attempt.client).setLimit(request, options: attempt.options)
     }
     if let problem = response.omission(of: limit) {
       throw ClientError(.other, problem, outcome: .unknown)
     }
     return response.existed
-  }
-}
-
-extension ClientError {
-  /// For an error of `SetLimit`: says what to do if the member or the cluster is too old for the limit. A member of 0.7.0 takes
-  /// a role for an invalid subject.
-  package var askingForUpgrade: ClientError {
-    let refusals: [String] = ["neither a prefix nor a user", "feature level is too low"]
-    guard refusals.contains(where: { message.hasSuffix($0) }) else { return self }
-    return ClientError(
-      code,
-      "the cluster's feature level is too low for this limit: finish the upgrade to Martlet 0.8.0",
-      outcome: outcome,
-      grpcStatus: grpcStatus,
-      endpoint: endpoint
-    )
   }
 }
 

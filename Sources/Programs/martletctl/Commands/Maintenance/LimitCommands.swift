@@ -192,7 +192,7 @@ enum LimitCommands {
       do throws(ClientError) {
         return try await connection.call(method, request, isRead: isRead)
       } catch {
-        guard error.isUnimplemented else { throw error.askingForUpgrade }
+        guard error.isUnimplemented else { throw error }
         throw Failure(.error, "this server has no limits; they require Martlet")
       }
     }
