@@ -159,7 +159,9 @@ def test_the_restart_does_not_force_a_new_cluster_again(api):  # noqa: F811
         fill_half_of_the_lower_limit(api, survivor)
         joiner.kill()
         resize(group, LIMIT_BYTES)
-        eventually("the restart", lambda: survivor.whole_log().count(REDUCED) == 3, 120)
+        wait_for_log(survivor, "the client port serves only martletctl status")
+        assert RESTART in survivor.whole_log()
+        joiner.start()
         assert len(eventually("the members", cluster.member_list)) == 2
 
 
