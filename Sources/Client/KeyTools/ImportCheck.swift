@@ -40,7 +40,7 @@ struct ImportCheck {
     }
   }
 
-  /// Call it after the last change. With `isAtOnce`, all changes are one transaction, in which deletions make room for puts.
+  /// Call it after the last change. With `isAtOnce`, all changes are one transaction, in which deletions free space for puts.
   func finish(isAtOnce: Bool) async throws {
     let together = uses.compactMap { ExceededLimit(from: $0.initial, to: $0.current) }
     if let limit = isAtOnce ? together.first : exceeded { throw limit }

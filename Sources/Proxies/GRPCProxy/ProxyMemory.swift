@@ -36,7 +36,7 @@ struct ProxyMemory: Sendable {
     }
   }
 
-  /// The plan for the present limit.
+  /// The plan for the current limit.
   var plan: MemoryPlan { gauge.plan }
 
   /// Whether the process can allocate this much more.

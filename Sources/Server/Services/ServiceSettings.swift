@@ -16,7 +16,7 @@ package struct ServiceSettings: Sendable {
   /// Requests that take at least this long are listed by `martletctl slow`.
   var slowRequestDuration: Duration
   var limits: OverloadLimits
-  /// The plan of the start. `MemberContext.memory` has the present limit.
+  /// The plan of the start. `MemberContext.memory` has the current limit.
   package let memory: MemoryPlan
   /// The folder with the store's file.
   package var databaseDirectory: String

@@ -69,7 +69,7 @@ extension Simulation {
     guard hasLeadershipSettled else {
       throw Violation(
         .leadership,
-        "leadership does not settle: \(leader?.name ?? "nobody") leads term \(newestLeaderTerm)"
+        "leadership does not settle: \(leader?.name ?? "no member") leads term \(newestLeaderTerm)"
       )
     }
     count(.settledLeaderships)
@@ -94,7 +94,7 @@ extension Simulation {
     guard let phase = settling, let leader, phase.newest.term == newestLeaderTerm,
       now >= max(phase.begin, phase.newest.since) + SettlingPhase.quietNanoseconds
     else { return false }
-    // A leader may keep slow links for its priority, and a full disk while its backlog has room.
+    // A leader may keep slow links for its priority, and a full disk while its backlog has capacity.
     return ![.lag, .unreachablePort, .hungDisk].contains { phase.has($0, leader) }
   }
 

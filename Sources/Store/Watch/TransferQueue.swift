@@ -4,7 +4,7 @@ import DequeModule
 ///
 /// It alone changes a stream's `transfers`, a transfer's `slot` and `isDue`, and a watch's flag `inTransfer`.
 struct TransferQueue {
-  /// Bounds the pieces that no stream's buffer accounts for yet, and leaves room in the reader pool.
+  /// Bounds the pieces that no stream's buffer accounts for yet, and leaves capacity in the reader pool.
   private static let runningCountMax: Int = 4
 
   /// Invariant: its keys are the slots of the watches with the flag `inTransfer`.

@@ -120,6 +120,6 @@ extension MemoryPlan {
   package var keptHeapBytesMax: Int { scaled(32 << 20) }
   /// The memory of a smaller backlog is kept for reuse.
   package var trimmedBacklogBytesMin: Int { scaled(64 << 20) }
-  /// The memory that must stay free while the key index of a snapshot grows beside the member's own.
+  /// The memory that must stay free while the key index of a snapshot grows alongside the member's own.
   package var secondIndexReserveBytes: Int { max(32 << 20, scaled(256 << 20)) }
 }

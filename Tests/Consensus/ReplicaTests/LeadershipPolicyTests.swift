@@ -256,7 +256,7 @@ struct LeadershipPolicyTests {
     #expect(leader.reportSlowLinks() == .stay)
   }
 
-  /// Otherwise two members with faults could pass leadership back and forth beside a healthy one.
+  /// Otherwise two members with faults could pass leadership back and forth although another one is healthy.
   @Test(arguments: [false, true]) func aVoterThatDeclinesIsTheLastResort(isOtherActive: Bool) {
     var leader = Leader()
     leader.facts.voters[1].isFitToLead = false

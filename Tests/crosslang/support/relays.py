@@ -67,7 +67,7 @@ class RelayedMember(Member, Relay):
         Relay.__init__(self, self.peer_port, free_port())
 
     def open_port(self) -> None:
-        """At the member's present peer port, which a test may have changed."""
+        """At the member's current peer port, which a test may have changed."""
         self.outer_port = self.peer_port
         super().open_port()
 

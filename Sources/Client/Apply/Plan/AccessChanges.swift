@@ -1,6 +1,6 @@
 /// The steps that give and take access, sorted into the stages of a `Plan`.
 struct AccessChanges {
-  /// These take only access that nobody who loses it has in the target.
+  /// These remove only access that the affected users do not have in the target.
   private(set) var earlyWithdrawals: [Step] = []
   private(set) var permissionGrants: [Step] = []
   private(set) var roleGrants: [Step] = []
@@ -15,7 +15,7 @@ struct AccessChanges {
   init(from present: Observation, to target: ClusterState) {
     self.present = present
     self.target = target
-    // For each role, the roles that its present users have in the target.
+    // For each role, the roles that its current users have in the target.
     var successors: [Name: Set<Name>] = [:]
     for (user, roles) in present.state.users {
       for role in roles { successors[role, default: []].formUnion(target.users[user] ?? []) }
@@ -62,7 +62,7 @@ struct AccessChanges {
         spansByStart[span.key] != [span] || present.repeatedSpans.contains(span)
       if !present.isMartlet, isAmbiguous, !lost.isEmpty, !after.isEmpty {
         // etcd updates only the first permission with a key, and otherwise adds a duplicate. So this one is revoked and
-        // granted anew, while equivalent ones bridge the gap.
+        // granted again, while equivalent ones bridge the gap.
         replacements.revocations += step(before, [])
         replacements.grants += step([], after)
         for bridge in span.equivalents where !spans.contains(bridge) {

@@ -1,4 +1,4 @@
-/// The steps that take a cluster from its present state to a target. It has no I/O; a dry run only omits their execution.
+/// The steps that take a cluster from its current state to a target. It has no I/O; a dry run only omits their execution.
 ///
 /// The cluster may be left after any subset of a stage. A new plan from there reaches the same target, and until then:
 /// - Every user keeps the access that both states allow.
@@ -43,7 +43,7 @@ package struct Plan: Sendable {
       access.lateWithdrawals,
       changed.filter(isOwn).map { .setPassword(user: $0) },
     ]
-    // Settings come first, because they are the only steps that a member can refuse for a reason of its own.
+    // Settings come first, because they are the only steps that a member can reject for a reason of its own.
     let settings: [Step] = Self.steps(fromSettings: old.settings, to: target.settings)
     self.stages = settings.map { [$0] } + stages.filter { !$0.isEmpty }
   }

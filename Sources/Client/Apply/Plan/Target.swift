@@ -1,11 +1,11 @@
 import MartletFlags
 
-/// The state that a file asks for, given the present one. It has no I/O.
+/// The state that a file asks for, given the current one. It has no I/O.
 struct Target: Sendable {
   private(set) var state: ClusterState
   /// The users whose deletion or loss of the role `root` was omitted, because it could lock them out.
   private(set) var spared: [Name] = []
-  /// What the server would refuse.
+  /// The parts of the file that the server would reject.
   private(set) var problems = FileProblems()
 
   /// Each hint compares a name with all others.

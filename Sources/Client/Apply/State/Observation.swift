@@ -1,4 +1,4 @@
-/// The present state of a cluster, with the facts about its server that a plan depends on.
+/// The current state of a cluster, with the facts about its server that a plan depends on.
 package struct Observation: Sendable {
   package internal(set) var state = ClusterState()
   /// Whether the server has limits and settings, which etcd lacks.

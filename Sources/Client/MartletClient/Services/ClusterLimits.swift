@@ -147,7 +147,7 @@ public struct ClusterLimits: Sendable {
     )
   }
 
-  /// Limits all present and future users of a role together, as if they were one user.
+  /// Limits all current and future users of a role together, as if they were one user.
   public func set(
     role: String,
     rate: Change = .unchanged,

@@ -29,7 +29,7 @@ struct HistoryBudget {
     isWorthwhile && usedBytes > (isLeader ? budgetBytes : budgetBytes + budgetBytes / 2)
   }
 
-  /// Lowers the budget to half of its present use.
+  /// Lowers the budget to half of its current use.
   mutating func halveUse() { budgetBytes = usedBytes / 2 }
 
   var isHalfUsed: Bool { isWorthwhile && usedBytes > budgetBytes / 2 }

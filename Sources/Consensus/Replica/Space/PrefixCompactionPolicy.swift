@@ -70,7 +70,7 @@ package struct PrefixCompactionPolicy {
     return .none
   }
 
-  /// The prefix that has to make room, and how much.
+  /// The prefix that must free space, and the amount.
   private func excess(
     of resource: Footprint.Resource,
     _ bytesMax: Int,

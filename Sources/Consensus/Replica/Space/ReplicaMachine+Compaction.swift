@@ -34,7 +34,7 @@ extension ReplicaMachine {
     }
   }
 
-  /// Returns whether a prefix is making room.
+  /// Returns whether a prefix is being compacted to free space.
   private func compactPrefixIfDue(_ seen: CompactionPolicy.Observation) -> Bool {
     let decision: PrefixCompactionPolicy.Decision = space.prefixPolicy.decide(seen, store)
     guard case .compact(let prefix, let revision) = decision else { return decision == .wait }

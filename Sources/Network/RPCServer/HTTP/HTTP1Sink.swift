@@ -13,7 +13,7 @@ struct HTTP1Sink: HTTPSink {
   /// Called on the event loop to switch the connection to another protocol.
   let onTunnel: @Sendable (HTTPTunnel) throws -> Void
 
-  /// Buffers grow in powers of two, and need room for the chunk's framing.
+  /// Buffers grow in powers of two, and need space for the chunk's framing.
   private var pieceBytes: Int { bufferBytes - 16 }
 
   /// Whether a body of unknown length is sent in chunks. HTTP/1.0 has none: the body ends with the

@@ -19,7 +19,7 @@ package final class MemoryGuard: Sendable {
   /// The pause after `release`, as a multiple of its duration.
   private static let pauseFactor = 2
 
-  /// `policy` is for the present limit. `usedBytes` measures the anonymous memory, and `release` returns the allocator's free memory to the system.
+  /// `policy` is for the current limit. `usedBytes` measures the anonymous memory, and `release` returns the allocator's free memory to the system.
   package init(
     memory: MemoryPlan,
     policy: @escaping @Sendable () -> MemoryPolicy,

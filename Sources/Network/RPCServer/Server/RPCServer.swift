@@ -141,7 +141,7 @@ package final class RPCServer: Sendable {
     return sum
   }
 
-  /// Counts a new connection. Fails if there is no room for it.
+  /// Counts a new connection. Fails if there is no capacity for it.
   private func admit(_ channel: any Channel) -> EventLoopFuture<Void> {
     let count = connectionCount.add(1, ordering: .relaxed).newValue
     channel.closeFuture.whenComplete { _ in

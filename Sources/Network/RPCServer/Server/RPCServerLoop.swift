@@ -55,7 +55,7 @@ package final class RPCServerLoop: @unchecked Sendable {
   @exclusivity(unchecked) var requests: ContiguousArray<RequestStatistics> = []
   /// All open connections, whatever their protocol.
   private(set) var connections: [ObjectIdentifier: any DrainableConnection] = [:]
-  /// The connections that are closing to make room for others, with the timers that end their grace periods.
+  /// The connections that are closing so that others can be accepted, with the timers that end their grace periods.
   var evicted: [ObjectIdentifier: Scheduled<Void>] = [:]
   private(set) var isDraining = false
   /// Whether the process may make calls to itself. It still may during a drain, because calls of connections depend on

@@ -27,7 +27,7 @@ struct ApplyPrinter {
 
   func printPlan() {
     for user in review.spared {
-      Streams.warn("Warning: user \(user) is kept with the root role, so that nobody is locked out")
+      Streams.warn("Warning: user \(user) is kept with the root role, to prevent a lockout")
     }
     if review.hasUncomparedPasswords {
       Streams.warn(

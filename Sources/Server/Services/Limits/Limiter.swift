@@ -29,7 +29,7 @@ package final class Limiter: Sendable {
 
   package init() {}
 
-  /// The present limits, and the accounts of those of users and roles by their labels.
+  /// The current limits, and the accounts of those of users and roles by their labels.
   func current(_ limits: PublishedLimits) -> (LimitTable, [String: LimitAccount]) {
     accounts.withLock { accounts in
       // Read under the lock, so that an older table never replaces a newer one.

@@ -27,7 +27,7 @@ struct EventRecorder: ~Copyable {
   @inline(__always)
   mutating func beginBatch(after revision: Int64, isWatched: Bool) {
     guard isWatched != isRecording else { return }
-    // All present subscribers began after the events that were recorded for earlier ones.
+    // All current subscribers began after the events that were recorded for earlier ones.
     restart(after: revision)
     isRecording = isWatched
   }

@@ -1,5 +1,5 @@
 /// Stands for a user's name where leases and watches are counted: its 64-bit FNV-1a hash. It is stored with leases, so the function
-/// must not change. Only an administrator chooses names, so nobody else can cause a collision.
+/// must not change. Only an administrator chooses names, so no other user can cause a collision.
 package struct UserKey: Hashable, Sendable {
   package let rawValue: UInt64
 

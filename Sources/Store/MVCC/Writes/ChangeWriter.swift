@@ -57,7 +57,7 @@ struct ChangeWriter: ~Copyable {
   private(set) var stateHash: UInt32
   /// A deletion whose tombstones would take more of the memtable borrows their keys.
   fileprivate var copiedTombstoneBytesMax: Int = Store.copiedTombstoneBytesMax
-  /// Shared by all runs of tombstones. Invariant: it is nil, or it retains the store's present index.
+  /// Shared by all runs of tombstones. Invariant: it is nil, or it retains the store's current index.
   private var keyLoan: KeyLoan?
   /// Has no content between calls.
   private var scratch = ByteWriter(capacity: 64)

@@ -21,7 +21,7 @@ package final class MemoryGauge: Sendable {
     current = Mutex(plan)
   }
 
-  /// The plan for the present limit. Buffers keep the sizes that they got at the start.
+  /// The plan for the current limit. Buffers keep the sizes that they got at the start.
   package var plan: MemoryPlan { current.withLock { $0 } }
 
   /// Looks at the system's limit, and returns the new plan if that limit has changed. It is cheap enough for each second.
@@ -62,7 +62,7 @@ package final class MemoryGauge: Sendable {
     return [allowed, Self.availableBytes].compactMap(\.self).min()
   }
 
-  /// Whether the key index of a snapshot may grow further beside the member's own.
+  /// Whether the key index of a snapshot may grow further alongside the member's own.
   package var allowsSecondIndex: Bool { freeBytes ?? .max >= plan.secondIndexReserveBytes }
 
   /// Reads the line `MemAvailable:  1234 kB`.

@@ -79,7 +79,7 @@ enum DiffCommand {
         }
       }
     }
-    // Beside another prefix or a file, a key that is omitted would appear as a difference.
+    // Compared with another prefix or a file, a key that is omitted would appear as a difference.
     guard other == nil else { return try await invocation.withKeys(compare) }
     try await invocation.withReadableKeys(in: .prefix(prefix), compare)
   }
