@@ -16,7 +16,7 @@ struct MartletBench: AsyncParsableCommand {
     subcommands: [
       Put.self, Range.self, TxnPut.self, TxnMixed.self, STM.self, Update.self, Watch.self,
       WatchLatency.self,
-      LeaseKeepAlive.self, Library.self,
+      LeaseKeepAlive.self, Library.self, LibraryCall.self,
     ]
   )
 
