@@ -60,9 +60,9 @@ enum Download: Equatable, Sendable {
     var isEmpty = true
     for try await page in KeyPages<Etcdserverpb.RangeResponse>(connection, prefix: prefix) {
       var text: [UInt8] = []
-      for pair in page.kvs {
+      for entry in try await KeyEntry.exporting(page.kvs, leases: &leases) {
         text += (isEmpty ? "[\n" : ",\n").utf8
-        text += try await KeyEntry(exporting: pair, leases: &leases).json.encoded(asText: true)
+        text += entry.json.encoded(asText: true)
         isEmpty = false
       }
       if !text.isEmpty { try await writer.write(text) }

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import MartletBase
 import MartletClient
 import MartletJSON
 import MartletKeyTools
@@ -141,7 +142,7 @@ enum KeyMethods {
       )
     }
     var leases = LeaseLookup(connection)
-    if pair.lease != 0, let status = try? await leases.status(of: pair.lease) {
+    if let status = try? await leases.statuses(of: [pair.lease])[pair.lease] {
       fields.append(("secondsLeft", .integer(status.timeLeft.components.seconds)))
       fields.append(("ttl", .integer(status.ttl.components.seconds)))
     }

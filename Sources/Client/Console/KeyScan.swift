@@ -1,4 +1,5 @@
 import FoundationEssentials
+import MartletBase
 import MartletClient
 import MartletJSON
 import MartletKeyTools

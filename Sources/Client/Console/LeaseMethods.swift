@@ -1,3 +1,4 @@
+import MartletBase
 import MartletClient
 import MartletJSON
 import MartletKeyTools
@@ -27,9 +28,9 @@ enum LeaseMethods {
   private static let keysMax = 20
 
   private static func leases(_ client: Client) async throws -> JSONValue {
-    let ids = try await client.leases.list()
+    let ids = try await retryingOverRate { () async throws(ClientError) in try await client.leases.list() }
     let found = try await Concurrency.map(Array(ids.prefix(leasesMax))) { id in
-      await status(of: id, client)
+      try await status(of: id, client)
     }
     // The next to end first.
     let leases = found.compactMap { $0 }.sorted { ($0.timeLeft, $0.id) < ($1.timeLeft, $1.id) }
@@ -44,10 +45,19 @@ enum LeaseMethods {
   }
 
   /// Nil when the lease has ended. Without its keys when they may not all be read.
-  private static func status(of id: MartletClient.LeaseID, _ client: Client) async -> Leases.Status?
-  {
-    if let status = try? await client.leases.status(of: id, includesKeys: true) { return status }
-    return try? await client.leases.status(of: id)
+  private static func status(
+    of id: MartletClient.LeaseID,
+    _ client: Client
+  ) async throws(ClientError) -> Leases.Status? {
+    do throws(ClientError) {
+      return try await client.leases.status(of: id, includesKeys: true)
+    } catch {
+      if error.isRateLimitExceeded { throw error }
+      if error.code == .leaseNotFound { return nil }
+    }
+    return try? await retryingOverRate { () async throws(ClientError) in
+      try await client.leases.status(of: id)
+    }
   }
 
   private static func json(_ lease: Leases.Status) -> JSONValue {
@@ -81,8 +91,13 @@ enum LeaseMethods {
     _ contenders: [Contender],
     _ client: Client
   ) async throws -> [JSONValue] {
-    let pairs = try await Concurrency.map(contenders) { contender in
-      (contender, try? await client.kv.get(contender.key))
+    let pairs = try await Concurrency.map(contenders) { contender -> (Contender, KeyValue?) in
+      do throws(ClientError) {
+        return (contender, try await client.kv.get(contender.key))
+      } catch {
+        if error.isRateLimitExceeded { throw error }
+        return (contender, nil)
+      }
     }
     let queues = Dictionary(grouping: pairs.filter { $0.1 != nil }) { $0.0.name }
     return queues.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map { name, members in

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import MartletBase
 import MartletClient
 import MartletJSON
 import MartletKeyTools
@@ -48,19 +49,13 @@ enum UserMethods {
       names = store.user.isEmpty ? [] : [store.user]
     }
     names.sort()
-    var users: [JSONValue] = []
-    var roleNames = Set((try? await auth.roles()) ?? [])
-    for name in names {
-      let roles = try await auth.roles(of: name)
-      roleNames.formUnion(roles)
-      users.append(
-        .object([("name", .string(name)), ("roles", .array(roles.map { .string($0) }))])
-      )
+    let listed: [String] = (try? await auth.roles()) ?? []
+    let granted: [[String]] = try await Concurrency.map(names) { try await auth.roles(of: $0) }
+    let users: [JSONValue] = zip(names, granted).map { name, roles in
+      .object([("name", .string(name)), ("roles", .array(roles.map { .string($0) }))])
     }
-    var roles: [JSONValue] = []
-    for name in roleNames.sorted() {
-      roles.append(json(try await role(name, store.connection)))
-    }
+    let roleNames: [String] = Set(listed + granted.joined()).sorted()
+    let roles: [JSONValue] = try await roles(named: roleNames, store.connection).map(json)
     return .object([
       ("isEnabled", .bool(isEnabled)), ("isWhole", .bool(names != [store.user] || !isEnabled)),
       ("users", .array(users)), ("roles", .array(roles)),
@@ -68,20 +63,16 @@ enum UserMethods {
   }
 
   private static func roles(of user: String, _ connection: Connection) async throws -> [Role] {
-    var roles: [Role] = []
-    for name in try await connection.client.auth.roles(of: user) {
-      roles.append(try await role(name, connection))
-    }
-    return roles
+    try await roles(named: try await connection.client.auth.roles(of: user), connection)
   }
 
-  private static func role(_ name: String, _ connection: Connection) async throws -> Role {
-    do throws(ClientError) {
-      return Role(name: name, permissions: try await connection.role(name).perm)
-    } catch {
-      guard error.code == .roleNotFound, name == Role.all else { throw error }
+  private static func roles(named names: [String], _ connection: Connection) async throws -> [Role] {
+    try zip(names, try await connection.roles(names)).map { name, result in
       // Users can have the root role even if it was never created.
-      return Role(name: name, permissions: [])
+      if case .failure(let error) = result, error.code == .roleNotFound, name == Role.all {
+        return Role(name: name, permissions: [])
+      }
+      return Role(name: name, permissions: try result.get().perm)
     }
   }
 

@@ -77,7 +77,7 @@ package struct DebugBundle: Sendable {
     var failures: [String: String] = [:]
     func read(_ urls: [String]) async {
       let pages = MemberPages(as: connection.client)
-      let results = try? await Concurrency.map(urls, atOnce: .max) {
+      let results = await Concurrency.map(urls, atOnce: .max) {
         url -> (page: [UInt8], failure: String) in
         do throws(ClientError) {
           return (
@@ -88,7 +88,7 @@ package struct DebugBundle: Sendable {
           return ([], error.message)
         }
       }
-      for (url, (page, failure)) in zip(urls, results ?? []) {
+      for (url, (page, failure)) in zip(urls, results) {
         failures[url] = Wording.printable("\(url): \(failure)")
         guard let id = HealthMetrics(page)?.memberID, found.insert(id).inserted else { continue }
         let name: String = members.first { $0.id == id }?.name ?? "member"

@@ -1,3 +1,4 @@
+import MartletBase
 package import MartletClient
 package import MartletProto
 

@@ -1,3 +1,4 @@
+import MartletBase
 package import MartletClient
 package import MartletProto
 import MartletRPC
@@ -27,6 +28,13 @@ package struct Connection: Sendable {
   package var waitingForRate: Connection {
     var copy = self
     copy.waitsForRate = true
+    return copy
+  }
+
+  /// For the work of `Concurrency.map`, which repeats rejected calls itself, with fewer in flight.
+  package var withoutWaitingForRate: Connection {
+    var copy = self
+    copy.waitsForRate = false
     return copy
   }
 
@@ -86,6 +94,20 @@ package struct Connection: Sendable {
   /// The permissions of a role, with the bounds of their ranges, which the library's `permissions` hides.
   package func role(_ name: String) async throws(ClientError) -> Etcdserverpb.AuthRoleGetResponse {
     try await call("Auth/RoleGet", Etcdserverpb.AuthRoleGetRequest(role: name), isRead: true)
+  }
+
+  /// The responses of `role` for each name, or the errors of those that do not exist or may not be read.
+  package func roles(
+    _ names: [String]
+  ) async throws(ClientError) -> [Result<Etcdserverpb.AuthRoleGetResponse, ClientError>] {
+    try await Concurrency.map(names) { name async throws(ClientError) in
+      do throws(ClientError) {
+        return .success(try await withoutWaitingForRate.role(name))
+      } catch {
+        guard error.code == .roleNotFound || error.code == .permissionDenied else { throw error }
+        return .failure(error)
+      }
+    }
   }
 
   /// Passes `write` a new lease with this TTL in seconds, or nil without a TTL. Revokes the lease if the write

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletClient
 package import MartletProto
 
@@ -69,7 +70,7 @@ package struct KeyImport {
   private var writer: StepWriter
   private var presentLeases: LeaseLookup
   /// The new leases, by the names that the file has for them.
-  private var leases: [String: Int64] = [:]
+  private var leasesByName: [String: Int64] = [:]
 
   /// How many keys are compared and written together.
   static let batchKeys: Int = StepWriter.defaultOperationsMax
@@ -145,6 +146,10 @@ package struct KeyImport {
       }
       throw error
     }
+    let compared: [Int64] = zip(goals, present).compactMap { goal, old in
+      goal.entry?.asksForTTL(over: old) == true ? old?.lease : nil
+    }
+    let statuses: [Int64: Leases.Status] = try await presentLeases.statuses(of: compared)
     var changes: [Change] = []
     for (goal, old) in zip(goals, present) {
       guard let entry = goal.entry else {
@@ -155,7 +160,7 @@ package struct KeyImport {
         }
         continue
       }
-      let lifetime = try await lifetime(of: entry, over: old)
+      let lifetime = lifetime(of: entry, over: old, statuses)
       if old?.value == entry.value, lifetime == .unchanged {
         counts.same += 1
       } else {
@@ -165,23 +170,21 @@ package struct KeyImport {
     return changes
   }
 
-  private mutating func lifetime(
+  private func lifetime(
     of entry: KeyEntry,
-    over old: Mvccpb.KeyValue?
-  ) async throws(ClientError) -> Change.Lifetime {
+    over old: Mvccpb.KeyValue?,
+    _ statuses: [Int64: Leases.Status]
+  ) -> Change.Lifetime {
     // The key of a session or a lock would outlive its owner.
     if old == nil, let lease = entry.exportedLease,
       entry.ttl == nil || !renewsLeases || entry.key.isContender(with: lease)
     {
       return .expired
     }
-    guard let ttl = entry.ttl else { return .unchanged }
-    guard let old else { return .newLease(seconds: ttl) }
-    // The TTL of a lease that the key no longer has is a record of the export, not a request.
-    if let exported = entry.exportedLease, exported != old.lease { return .unchanged }
-    guard old.lease != 0 else { return .newLease(seconds: ttl) }
+    guard let ttl = entry.ttl, entry.asksForTTL(over: old) else { return .unchanged }
+    guard let old, old.lease != 0 else { return .newLease(seconds: ttl) }
     // When the lease has just expired, the key is about to be deleted.
-    guard let status = try await presentLeases.status(of: old.lease) else { return .unchanged }
+    guard let status = statuses[old.lease] else { return .unchanged }
     return status.ttl == .seconds(ttl) ? .unchanged : .newLease(seconds: ttl)
   }
 
@@ -194,6 +197,8 @@ package struct KeyImport {
 
   /// Returns the keys that were not written because their conditions failed.
   private mutating func write(_ changes: [Change]) async throws -> Set<[UInt8]> {
+    let leased: [KeyEntry] = changes.filter { $0.lifetime != .unchanged }.compactMap(\.goal.entry)
+    var newLeases: ArraySlice<Int64> = try await leases(of: leased)[...]
     var steps: [StepWriter.Step] = []
     for change in changes {
       let key = change.goal.key
@@ -205,7 +210,7 @@ package struct KeyImport {
       if change.lifetime == .unchanged {
         request.ignoreLease = change.old != nil
       } else {
-        request.lease = try await lease(of: entry)
+        request.lease = newLeases.removeFirst()
       }
       let condition: Etcdserverpb.Compare = change.old == nil ? .isUnchanged(key, 0) : .exists(key)
       steps.append(StepWriter.Step(key: key, conditions: [condition], operations: [.put(request)]))
@@ -214,20 +219,38 @@ package struct KeyImport {
   }
 
   private mutating func forgetExpiredLeases(of entries: [KeyEntry]) async throws(ClientError) {
-    var lookup = LeaseLookup(connection)
-    for name in entries.compactMap(\.lease) {
-      guard let lease = leases[name] else { continue }
-      if try await lookup.status(of: lease) == nil { leases[name] = nil }
+    let names: [String] = entries.compactMap(\.lease)
+    let ended = try await connection.endedLeases(among: Set(names.compactMap { leasesByName[$0] }))
+    for name in names where leasesByName[name].map(ended.contains) == true {
+      leasesByName[name] = nil
     }
   }
 
-  private mutating func lease(of entry: KeyEntry) async throws(ClientError) -> Int64 {
-    guard let ttl = entry.ttl else { return 0 }
-    if let name = entry.lease, let lease = leases[name] { return lease }
-    let lease = try await retryingOverRate { () async throws(ClientError) in
-      try await connection.client.leases.grant(ttl: .seconds(ttl)).id.rawValue
+  /// The lease of each entry, which must have a TTL. Those that do not exist yet are granted together.
+  private mutating func leases(of entries: [KeyEntry]) async throws(ClientError) -> [Int64] {
+    var names: Set<String> = []
+    let ttls: [Int64] = entries.compactMap { entry in
+      guard let name = entry.lease else { return entry.ttl }
+      return leasesByName[name] == nil && names.insert(name).inserted ? entry.ttl : nil
     }
-    if let name = entry.lease { leases[name] = lease }
-    return lease
+    var granted: ArraySlice<Int64> = try await Concurrency.map(ttls) {
+      [connection] ttl async throws(ClientError) in
+      try await connection.client.leases.grant(ttl: .seconds(ttl)).id.rawValue
+    }[...]
+    var leases: [Int64] = []
+    for entry in entries {
+      let lease: Int64 = entry.lease.flatMap { leasesByName[$0] } ?? granted.removeFirst()
+      if let name = entry.lease { leasesByName[name] = lease }
+      leases.append(lease)
+    }
+    return leases
+  }
+}
+
+extension KeyEntry {
+  /// The TTL of a lease that the key no longer has is a record of the export, not a request.
+  fileprivate func asksForTTL(over old: Mvccpb.KeyValue?) -> Bool {
+    guard let old, let exportedLease else { return ttl != nil }
+    return ttl != nil && exportedLease == old.lease
   }
 }

@@ -1,39 +1,58 @@
+import MartletBase
 package import MartletClient
 import MartletRPC
 
-/// Looks up the remaining TTL of leases. Each lease is requested once.
+/// Looks up the TTLs of leases, many at once. It remembers the recent ones, because keys often share a lease.
 package struct LeaseLookup {
-  let connection: Connection
+  private let connection: Connection
+  /// Nil for a lease that has ended.
   private var known: [Int64: Leases.Status?] = [:]
+
+  private static let knownMax: Int = 20_000
 
   package init(_ connection: Connection) {
     self.connection = connection
   }
 
-  /// The state of a lease; nil when it has expired or was revoked.
-  package mutating func status(of lease: Int64) async throws(ClientError) -> Leases.Status? {
-    if let status = known[lease] { return status }
+  /// The states of the leases, without 0 and those that have expired or were revoked.
+  package mutating func statuses(
+    of leases: some Sequence<Int64>
+  ) async throws(ClientError) -> [Int64: Leases.Status] {
+    if known.count > Self.knownMax { known = [:] }
+    let wanted: Set<Int64> = Set(leases).subtracting([0])
+    let unknown: [Int64] = wanted.filter { known[$0] == nil }.sorted()
+    let found: [Leases.Status?] = try await Concurrency.map(unknown) {
+      [connection] lease async throws(ClientError) in
+      try await Self.status(of: lease, connection)
+    }
+    for (lease, status) in zip(unknown, found) { known[lease] = .some(status) }
+    var statuses: [Int64: Leases.Status] = [:]
+    for lease in wanted { statuses[lease] = known[lease].flatMap { $0 } }
+    return statuses
+  }
+
+  private static func status(
+    of lease: Int64,
+    _ connection: Connection
+  ) async throws(ClientError) -> Leases.Status? {
     do throws(ClientError) {
-      let leases = connection.client.leases
-      let status = try await retryingOverRate { () async throws(ClientError) in
-        try await leases.status(of: LeaseID(rawValue: lease))
-      }
-      known[lease] = .some(status)
-      return status
+      return try await connection.client.leases.status(of: .init(rawValue: lease))
     } catch {
       if let standbyReads = connection.standbyReads, error.kind == .leaseAtStandby {
         standbyReads.noteRead(at: error.endpoint)
       } else if error.code != .leaseNotFound {
         throw error
       }
-      known[lease] = .some(nil)
       return nil
     }
   }
+}
 
-  /// The seconds until the lease expires; 0 if it no longer exists.
-  package mutating func secondsLeft(of lease: Int64) async throws(ClientError) -> Int64 {
-    try await status(of: lease)?.timeLeft.components.seconds ?? 0
+extension Connection {
+  /// The leases that have expired or were revoked.
+  func endedLeases(among leases: Set<Int64>) async throws(ClientError) -> Set<Int64> {
+    var lookup = LeaseLookup(self)
+    return leases.subtracting(try await lookup.statuses(of: leases).keys).subtracting([0])
   }
 }
 

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletClient
 package import MartletKeyTools
 import MartletProto
@@ -33,7 +34,7 @@ package struct ClusterReader: Sendable {
   private func roles() async throws -> Part {
     let list: Etcdserverpb.AuthRoleListResponse =
       try await read("Auth/RoleList", Etcdserverpb.AuthRoleListRequest())
-    let roles = try await each(list.roles, connection.role)
+    let roles = try await each(list.roles) { try await $1.role($0) }
     return { observation in
       for (name, role) in roles {
         observation.add(
@@ -48,7 +49,7 @@ package struct ClusterReader: Sendable {
     let list: Etcdserverpb.AuthUserListResponse =
       try await read("Auth/UserList", Etcdserverpb.AuthUserListRequest())
     let users: [(Name, Etcdserverpb.AuthUserGetResponse)] = try await each(list.users) {
-      try await read("Auth/UserGet", Etcdserverpb.AuthUserGetRequest(name: $0))
+      try await $1.call("Auth/UserGet", Etcdserverpb.AuthUserGetRequest(name: $0), isRead: true)
     }
     return { observation in
       for (name, user) in users { observation.state.users[name] = Set(user.roles.map { Name($0) }) }
@@ -81,12 +82,12 @@ package struct ClusterReader: Sendable {
   /// Omits those that were deleted after they were listed.
   private func each<Response: Sendable>(
     _ names: [String],
-    _ get: @escaping @Sendable (String) async throws -> Response
+    _ get: @escaping @Sendable (String, Connection) async throws -> Response
   ) async throws -> [(Name, Response)] {
     let responses: [(Name, Response)?] =
       try await Concurrency.map(names, atOnce: Self.callsInFlightMax) { name in
         do {
-          return (Name(name), try await get(name))
+          return (Name(name), try await get(name, connection.withoutWaitingForRate))
         } catch let error as ClientError where [.userNotFound, .roleNotFound].contains(error.code) {
           return nil
         }

@@ -1,3 +1,4 @@
+import MartletBase
 package import MartletClient
 package import MartletKeyTools
 import MartletProto
@@ -18,7 +19,7 @@ package struct PlanRunner: Sendable {
 
   /// `checksMembers`: false stores a setting even if a member cannot use it.
   package init(_ connection: Connection, passwords: [Name: String], checksMembers: Bool) {
-    self.connection = connection
+    self.connection = connection.withoutWaitingForRate
     self.passwords = passwords
     self.checksMembers = checksMembers
   }
@@ -36,6 +37,7 @@ package struct PlanRunner: Sendable {
       do throws(ClientError) {
         try await send(step)
       } catch {
+        if error.isRateLimitExceeded { throw error }
         guard step.isDone(despite: error.code) else { throw StepFailure(step: step, cause: error) }
       }
     }

@@ -20,6 +20,8 @@ struct UndoLeases {
   private var lastDeletion: Int64 = 0
 
   private static let knownMax = 100_000
+  /// Each list of a directory holds a page of keys.
+  private static let listsInFlightMax: Int = 16
 
   init(_ connection: Connection, from targetRevision: Int64, to baseRevision: Int64) {
     self.connection = connection
@@ -48,14 +50,24 @@ struct UndoLeases {
     }
     var changes = changes
     for (index, change) in changes.enumerated() {
-      changes[index].obstacle = change.target.flatMap(obstacle)
-      if changes[index].obstacle == nil { changes[index].obstacle = try await holder(change) }
+      changes[index].obstacle = change.target.flatMap(obstacle) ?? holder(change)
+    }
+    let directories: [(index: Int, contents: [UInt8])] = changes.indices.compactMap { index in
+      let change: UndoChange = changes[index]
+      guard change.obstacle == nil, change.current != nil, change.target == nil else { return nil }
+      return UndoScope.contents(ofDirectory: change.key).map { (index, $0) }
+    }
+    let areHeld: [Bool] = try await Concurrency.map(directories, atOnce: Self.listsInFlightMax) {
+      [self] in try await hasLeasedKey(below: $0.contents)
+    }
+    for (directory, isHeld) in zip(directories, areHeld) where isHeld {
+      changes[directory.index].obstacle = .holdsLeasedKey
     }
     return changes
   }
 
   /// A key that exists has a live lease or none. It stays if it is new, or if it has passed to another lease. A lock stays released.
-  private func holder(_ change: UndoChange) async throws -> UndoObstacle? {
+  private func holder(_ change: UndoChange) -> UndoObstacle? {
     guard let current = change.current else {
       return change.key.isContender(with: change.target?.lease ?? 0) ? .contender : nil
     }
@@ -63,18 +75,20 @@ struct UndoLeases {
       return current.lease != 0 && target.lease != 0 && current.lease != target.lease
         ? .leaseHeld : nil
     }
-    if current.lease != 0 { return .leaseHeld }
-    guard let contents = UndoScope.contents(ofDirectory: change.key) else { return nil }
+    return current.lease != 0 ? .leaseHeld : nil
+  }
+
+  private func hasLeasedKey(below contents: [UInt8]) async throws -> Bool {
     var pages = KeyPages<Etcdserverpb.RangeResponse>(
-      connection,
+      connection.waitingForRate,
       prefix: contents,
       revision: baseRevision
     )
     pages.request.keysOnly = true
     for try await page in pages where page.kvs.contains(where: { $0.lease != 0 }) {
-      return .holdsLeasedKey
+      return true
     }
-    return nil
+    return false
   }
 
   private func obstacle(of pair: Mvccpb.KeyValue) -> UndoObstacle? {
@@ -136,15 +150,6 @@ struct UndoLeases {
 }
 
 extension Connection {
-  /// The leases that have expired or were revoked.
-  func endedLeases(among leases: Set<Int64>) async throws -> Set<Int64> {
-    let ended = try await Concurrency.map(Array(leases)) { lease -> [Int64] in
-      var lookup = LeaseLookup(self)
-      return try await lookup.status(of: lease) == nil ? [lease] : []
-    }
-    return Set(ended.joined())
-  }
-
   /// Whether the server has the time and origin of any revision.
   package func recordsTimes() async throws -> Bool {
     do {

@@ -1,4 +1,5 @@
 import Glibc
+import MartletBase
 import MartletClient
 import MartletProto
 
@@ -38,6 +39,7 @@ package struct UndoWriter {
   private static let defaultBytesMax = 1 << 20
   /// A plan of up to this many keys is first tried as one transaction, since the server may allow that.
   private static let atomicKeysMax = 10_000
+  private static let valuesInFlightMax: Int = 16
 
   package init(_ connection: Connection, _ plan: UndoPlan) {
     self.connection = connection.waitingForRate
@@ -176,19 +178,22 @@ package struct UndoWriter {
 
   private func conflicts(in batch: [Write]) async throws -> [Cause?] {
     let present = try await connection.values(of: batch.map(\.key), isKeysOnly: true)
-    var causes: [Cause?] = []
-    for (write, pair) in zip(batch, present) {
-      guard pair?.modRevision ?? 0 != write.modRevision else {
-        causes.append(nil)
-        continue
-      }
-      var isDone = pair == nil && write.action == .delete
-      if pair != nil, write.action != .delete {
-        let whole = try await connection.range(.init(key: write.key)).kvs.first
-        isDone = whole?.value == write.value && whole?.lease == write.lease
-      }
-      causes.append(isDone ? .alreadyDone : .obstacle(.conflict))
+    let changed: [Int] = batch.indices.filter {
+      present[$0]?.modRevision ?? 0 != batch[$0].modRevision
     }
+    let compared: [Int] = changed.filter { present[$0] != nil && batch[$0].action != .delete }
+    // One read for each key, because the present values together may be much larger than the planned ones.
+    let areEqual: [Bool] = try await Concurrency.map(compared, atOnce: Self.valuesInFlightMax) {
+      [connection = connection.withoutWaitingForRate] index in
+      let whole = try await connection.range(.init(key: batch[index].key)).kvs.first
+      return whole?.value == batch[index].value && whole?.lease == batch[index].lease
+    }
+    var causes = [Cause?](repeating: nil, count: batch.count)
+    for index in changed {
+      let isDeleted: Bool = present[index] == nil && batch[index].action == .delete
+      causes[index] = isDeleted ? .alreadyDone : .obstacle(.conflict)
+    }
+    for (index, isEqual) in zip(compared, areEqual) where isEqual { causes[index] = .alreadyDone }
     return causes
   }
 
@@ -196,34 +201,35 @@ package struct UndoWriter {
   private func explain(_ error: ClientError, _ batch: [Write]) async throws -> [Cause?] {
     if error.isTooLarge { return [.obstacle(.tooLarge)] }
     if error.code == .leaseNotFound {
-      let ended = try await connection.endedLeases(among: Set(batch.map(\.lease)).subtracting([0]))
+      let ended = try await connection.endedLeases(among: Set(batch.map(\.lease)))
       return batch.map { ended.contains($0.lease) ? .obstacle(.leaseEnded) : nil }
     }
     guard error.code == .permissionDenied else { throw error }
     // Attaching a key to a lease requires permission to write all keys of that lease.
     var seen: Set<Int64> = [0]
-    var forbidden: Set<Int64> = []
-    for write in batch where seen.insert(write.lease).inserted {
-      guard try await !mayPut(write.key, lease: write.lease) else { continue }
-      guard try await mayPut(write.key, lease: 0) else { throw error }
-      forbidden.insert(write.lease)
-    }
+    let firsts: [Write] = batch.filter { seen.insert($0.lease).inserted }
+    let areAllowed: [Bool] = try await mayPut(firsts.map { .init(key: $0.key, lease: $0.lease) })
+    let denied: [Write] = zip(firsts, areAllowed).filter { !$1 }.map(\.0)
+    guard try await !mayPut(denied.map { .init(key: $0.key) }).contains(false) else { throw error }
+    let forbidden: Set<Int64> = Set(denied.map(\.lease))
     guard !forbidden.isEmpty else { throw error }
     return batch.map { forbidden.contains($0.lease) ? .obstacle(.leaseForbidden) : nil }
   }
 
-  /// Tests a permission with a transaction whose guard never holds.
-  private func mayPut(_ key: [UInt8], lease: Int64) async throws -> Bool {
-    let put = Etcdserverpb.RequestOp.put(.init(key: key, value: [], lease: lease))
-    do throws(ClientError) {
-      _ = try await connection.txn(
-        .init(compare: [.isUnchanged(key, -1)], success: [put]),
-        isRead: true
-      )
-      return true
-    } catch {
-      guard error.code == .permissionDenied else { throw error }
-      return false
+  /// Tests each permission with a transaction whose guard never holds.
+  private func mayPut(_ puts: [Etcdserverpb.PutRequest]) async throws(ClientError) -> [Bool] {
+    try await Concurrency.map(puts) {
+      [connection = connection.withoutWaitingForRate] put async throws(ClientError) in
+      do throws(ClientError) {
+        _ = try await connection.txn(
+          .init(compare: [.isUnchanged(put.key, -1)], success: [.put(put)]),
+          isRead: true
+        )
+        return true
+      } catch {
+        guard error.code == .permissionDenied else { throw error }
+        return false
+      }
     }
   }
 }

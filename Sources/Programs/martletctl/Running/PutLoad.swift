@@ -1,3 +1,4 @@
+import MartletBase
 import MartletClient
 import MartletFlags
 import MartletKeyTools

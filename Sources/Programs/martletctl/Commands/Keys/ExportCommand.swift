@@ -77,13 +77,13 @@ struct ExportCommand {
     return path.hasSuffix(".yaml") || path.hasSuffix(".yml") ? .yaml : .json
   }
 
-  /// Calls `body` with each key. Returns their number, and the revision at which they were read.
+  /// Calls `body` with the keys of each page. Returns their number, and the revision at which they were read.
   @discardableResult
-  private func forEachKey(
+  private func forEachPage(
     at revision: Int64,
     _ connection: Connection,
     _ work: LongWork,
-    _ body: (Mvccpb.KeyValue) async throws -> Void
+    _ body: ([Mvccpb.KeyValue]) async throws -> Void
   ) async throws -> (count: Int, revision: Int64) {
     var done: Int = 0
     var total: Int = 0
@@ -91,7 +91,7 @@ struct ExportCommand {
     for try await page in Pages(connection, prefix: prefix, revision: revision) {
       if read <= 0 { read = page.revision }
       total = max(total, Int(page.count))
-      for pair in page.kvs { try await body(pair) }
+      try await body(page.kvs)
       done += page.kvs.count
       try work.advance(done, of: total)
     }
@@ -111,13 +111,14 @@ struct ExportCommand {
           }
           var leases = LeaseLookup(connection)
           let revision: Int64 = try await point.revision(connection)
-          let (count, _) = try await forEachKey(at: revision, connection, work) { pair in
-            var entry = try await KeyEntry(exporting: pair, leases: &leases)
-            entry.key.removeFirst(keyPrefix.count)
-            guard !entry.key.isEmpty else {
-              throw Failure.badArguments("--key-prefix is a key itself, so its name would be empty")
+          let (count, _) = try await forEachPage(at: revision, connection, work) { pairs in
+            for var entry in try await KeyEntry.exporting(pairs, leases: &leases) {
+              entry.key.removeFirst(keyPrefix.count)
+              guard !entry.key.isEmpty else {
+                throw Failure.badArguments("--key-prefix is a key itself, so its name would be empty")
+              }
+              try list.add(entry.json, lines: YAMLText.item(entry))
             }
-            try list.add(entry.json, lines: YAMLText.item(entry))
           }
           // An empty YAML document would not be read as an empty list.
           if isYAML, count == 0 { try list.add(.null, lines: Array("[]".utf8)) }
@@ -143,11 +144,11 @@ struct ExportCommand {
     try await invocation.withKeys { connection in
       let wanted: Int64 = try await point.revision(connection)
       let (_, revision) = try await LongWork.run("checking", isWanted: true) { work in
-        try await forEachKey(at: wanted, connection, work) { try export.plan($0) }
+        try await forEachPage(at: wanted, connection, work) { for pair in $0 { try export.plan(pair) } }
       }
       _ = try await LongWork.run("exporting", isWanted: true) { work in
         try export.begin(prunes: invocation.flags.bool("prune"))
-        return try await forEachKey(at: revision, connection, work) { try export.write($0) }
+        return try await forEachPage(at: revision, connection, work) { for pair in $0 { try export.write(pair) } }
       }
       try export.finish()
     }

@@ -96,10 +96,10 @@ enum GetCommand {
         for index in response.kvs.indices { decode(&response.kvs[index], decoder) }
       }
       guard showsTTL else { return printer.get(response) }
-      var times = LeaseLookup(connection)
-      var seconds: [Int64?] = []
-      for pair in response.kvs {
-        seconds.append(pair.lease == 0 ? nil : try await times.secondsLeft(of: pair.lease))
+      var leases = LeaseLookup(connection)
+      let statuses = try await leases.statuses(of: response.kvs.lazy.map(\.lease))
+      let seconds: [Int64?] = response.kvs.map { pair in
+        pair.lease == 0 ? nil : statuses[pair.lease]?.timeLeft.components.seconds ?? 0
       }
       printer.get(response, secondsLeft: seconds)
     }

@@ -59,15 +59,16 @@ enum MaintenanceCommands {
       let active = try await connection.call(API.alarmList)
       guard action == .deactivate else { return invocation.printer.alarms(active) }
       // Each alarm is disarmed separately, because older releases of etcd ignore a request that names no member.
-      var disarmed = Etcdserverpb.AlarmResponse()
-      for alarm in active.alarms {
+      let results: [[Etcdserverpb.AlarmMember]] = try await Concurrency.map(active.alarms) { alarm in
         let request = Etcdserverpb.AlarmRequest(
           action: action,
           memberID: alarm.memberID,
           alarm: alarm.alarm
         )
-        disarmed.alarms += try await connection.call(API.alarmChange, request).alarms
+        return try await connection.call(API.alarmChange, request).alarms
       }
+      var disarmed = Etcdserverpb.AlarmResponse()
+      disarmed.alarms = Array(results.joined())
       invocation.printer.alarms(disarmed)
     }
   }

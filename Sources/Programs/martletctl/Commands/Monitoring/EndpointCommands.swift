@@ -1,3 +1,4 @@
+import MartletBase
 import MartletClient
 import MartletFlags
 import MartletKeyTools
@@ -42,7 +43,7 @@ enum EndpointCommands {
   private static func health(_ invocation: Invocation) async throws {
     let endpoints = try await invocation.selectedEndpoints()
     let results = try await invocation.withConnection(to: endpoints) { connection in
-      try await Concurrency.map(endpoints, atOnce: .max) { endpoint in
+      await Concurrency.map(endpoints, atOnce: .max) { endpoint in
         let start = ContinuousClock().now
         let error = await healthError(of: endpoint, connection)
         return Printer.Health(endpoint: endpoint, took: ContinuousClock().now - start, error: error)
@@ -72,7 +73,7 @@ enum EndpointCommands {
     }
   }
 
-  /// Calls one endpoint after the other. Prints the failures and returns the last one.
+  /// Calls all endpoints at once. Prints the failures and returns the last one.
   private static func callEach<Request, Response>(
     _ method: Etcdserverpb.Method<Request, Response>,
     _ request: Request,
@@ -80,17 +81,23 @@ enum EndpointCommands {
     _ invocation: Invocation
   ) async throws -> (results: [Printer.At<Response>], failure: ClientError?) {
     let endpoints = try await invocation.selectedEndpoints()
+    let outcomes = try await invocation.withConnection(to: endpoints) { connection in
+      await Concurrency.map(endpoints, atOnce: .max) { endpoint -> Result<Response, ClientError> in
+        do throws(ClientError) {
+          return .success(try await connection.call(method, request, at: endpoint))
+        } catch {
+          return .failure(error)
+        }
+      }
+    }
     var results: [Printer.At<Response>] = []
     var failure: ClientError?
-    try await invocation.withConnection(to: endpoints) { connection in
-      for endpoint in endpoints {
-        do throws(ClientError) {
-          let response = try await connection.call(method, request, at: endpoint)
-          results.append(.init(endpoint: endpoint, response: response))
-        } catch {
-          Streams.warn("Failed to get the \(subject) of endpoint \(endpoint) (\(error.goText))")
-          failure = error
-        }
+    for (endpoint, outcome) in zip(endpoints, outcomes) {
+      switch outcome {
+      case .success(let response): results.append(.init(endpoint: endpoint, response: response))
+      case .failure(let error):
+        Streams.warn("Failed to get the \(subject) of endpoint \(endpoint) (\(error.goText))")
+        failure = error
       }
     }
     return (results, failure)

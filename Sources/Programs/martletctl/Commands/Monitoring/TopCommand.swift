@@ -1,3 +1,4 @@
+import MartletBase
 import MartletClient
 import MartletConsole
 import MartletFlags
@@ -57,7 +58,7 @@ enum TopCommand {
     var before: [String: Sample] = [:]
     var round: Int64 = 0
     while true {
-      let now = try await sample(endpoints, connection, pages)
+      let now = await sample(endpoints, connection, pages)
       if round > 0 { show(endpoints, before, now, invocation) }
       before = now.compactMapValues { try? $0.get() }
       if rounds > 0, round >= rounds { break }
@@ -73,8 +74,8 @@ enum TopCommand {
     _ endpoints: [String],
     _ connection: Connection,
     _ pages: MemberPages
-  ) async throws -> [String: Result<Sample, ClientError>] {
-    let results = try await Concurrency.map(endpoints, atOnce: .max) {
+  ) async -> [String: Result<Sample, ClientError>] {
+    let results = await Concurrency.map(endpoints, atOnce: .max) {
       endpoint -> Result<Sample, ClientError> in
       do throws(ClientError) {
         let status = try await connection.call(API.status, at: endpoint)

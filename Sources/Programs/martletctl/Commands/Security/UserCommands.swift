@@ -1,3 +1,4 @@
+import MartletClient
 import MartletFlags
 import MartletKeyTools
 import MartletProto
@@ -128,9 +129,9 @@ enum UserCommands {
         return
       }
       if printer.format == .simple { Streams.print("User: \(name)") }
-      for role in response.roles {
+      for (role, result) in zip(response.roles, try await connection.roles(response.roles)) {
         if printer.format == .simple { Streams.print("") }
-        printer.role(role, try await connection.role(role))
+        printer.role(role, try result.get())
       }
     }
   }
