@@ -18,10 +18,10 @@ struct VersionList {
   /// The versions since the key was created.
   static func sinceCreation(_ changes: KeyChanges, before: Int64) async throws -> VersionList {
     var list = VersionList()
-    let end = try await changes.readBack(before: before) { pair in
-      list.versions.append((pair.modRevision, pair.version, pair.value.count))
-      return list.versions.count < versionsMax
+    let (versions, end) = try await changes.readBack(before: before, limit: versionsMax) {
+      (revision: $0.modRevision, version: $0.version, bytes: $0.value.count)
     }
+    list.versions = versions
     list.end = end.rawValue
     return list
   }

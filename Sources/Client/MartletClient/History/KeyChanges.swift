@@ -1,3 +1,4 @@
+import MartletBase
 package import MartletProto
 
 /// The changes of one key that the store still has.
@@ -37,42 +38,51 @@ package struct KeyChanges: Sendable {
     self.key = key
   }
 
-  /// Calls `body` with the puts since the key was created, the newest first, until it returns false. Each is a
-  /// cheap read: the key as it was before the put that was found last.
+  /// Up to `limit` puts since the key was created, the newest first, each as `keep` has converted it. They are found by cheap
+  /// reads of the key at earlier revisions.
   ///
   /// `before`: Only older ones than this revision; 0 for all.
-  package func readBack(
+  package func readBack<Kept: Sendable>(
     before: Int64 = 0,
-    _ body: (Mvccpb.KeyValue) throws -> Bool
-  ) async throws -> End {
-    var request = Etcdserverpb.RangeRequest(key: key)
-    request.revision = max(0, before - 1)
-    while true {
-      let found: Mvccpb.KeyValue?
+    limit: Int,
+    keep: @escaping @Sendable (Mvccpb.KeyValue) -> Kept
+  ) async throws -> (versions: [Kept], end: End) {
+    var search: VersionSearch<Kept>
+    switch try await read(at: [max(0, before - 1)], keep)[0] {
+    case .found(let newest): search = VersionSearch(from: newest, limit: limit)
+    case .absent: return ([], .creation)
+    case .compacted: return ([], .compaction)
+    }
+    while case let revisions = search.nextRevisions(), !revisions.isEmpty {
+      for (revision, reading) in zip(revisions, try await read(at: revisions, keep)) {
+        search.add(reading, at: revision)
+      }
+    }
+    return search.result
+  }
+
+  private func read<Kept: Sendable>(
+    at revisions: [Int64],
+    _ keep: @escaping @Sendable (Mvccpb.KeyValue) -> Kept
+  ) async throws -> [VersionSearch<Kept>.Reading] {
+    try await Concurrency.map(revisions) { revision -> VersionSearch<Kept>.Reading in
       do throws(ClientError) {
-        found = try await connection.read(request).kvs.first
+        let request = Etcdserverpb.RangeRequest(key: key, revision: revision)
+        guard let pair = try await connection.read(request).kvs.first else { return .absent }
+        return .found(.init(pair, keeping: keep(pair)))
       } catch {
         guard error.code == .compacted else { throw error }
-        return .compaction
+        return .compacted
       }
-      guard let found else { return .creation }
-      let isWanted = try body(found)
-      guard found.version > 1, found.modRevision > 1 else { return .creation }
-      guard isWanted else { return .limit }
-      request.revision = found.modRevision - 1
     }
   }
 
-  /// How many changes are looked for one by one.
+  /// How many changes are found by reads. The others are found by a watch.
   private static let readBackMax = 100
 
   /// The last changes, the oldest first.
   package func last(_ limit: Int) async throws -> [Change] {
-    var newest: [Change] = []
-    let end = try await readBack { pair in
-      newest.append(.put(pair))
-      return newest.count < min(limit, Self.readBackMax)
-    }
+    let (newest, end) = try await readBack(limit: min(limit, Self.readBackMax)) { Change.put($0) }
     guard newest.count < limit, end != .compaction else { return newest.reversed() }
     var older: [Change] = []
     try await read(before: newest.last?.revision ?? .max) { change in

@@ -11,7 +11,7 @@ extension StoreHistory {
   /// The latest `limit` changes of a key that are not compacted, the oldest first. They include deletions, and the versions before
   /// them. Requires the permission to read the key, and also works with etcd.
   ///
-  /// Up to 100 versions of an existing key take one read each. For more, and for those before the key's creation, the member
+  /// Up to 100 versions of an existing key take about one read each, several at a time. For more, and for those before the key's creation, the member
   /// searches its whole history, which can take longer than the deadline. Throws `invalidArgument` unless `limit` is positive.
   public func versions(
     of key: some BytesConvertible,
