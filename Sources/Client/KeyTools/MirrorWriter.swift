@@ -24,12 +24,20 @@ package struct MirrorWriter {
     var revision: Int64
   }
 
+  private enum Outcome {
+    case response(Etcdserverpb.TxnResponse)
+    case rejected(ClientError)
+    case unknown(ClientError)
+  }
+
   private static let fenceName: [UInt8] = Array("martlet-mirror-fence".utf8)
   /// The most bytes in one transaction, so that transactions with large values have fewer operations.
   private static let bytesMax = 1 << 20
 
   private let destination: Connection
   private let operationsMax: Int
+  /// The most operations of several revisions in one transaction. It shrinks if the destination allows fewer.
+  private var joinedOperationsMax: Int
   private let onFence: (_ key: [UInt8]) -> Void
   private var fence: Fence?
 
@@ -42,6 +50,7 @@ package struct MirrorWriter {
   ) async throws {
     self.destination = destination
     self.operationsMax = operationsMax
+    joinedOperationsMax = operationsMax
     self.onFence = onFence
     for key in Self.fenceKeys(prefix: prefix) where fence == nil {
       fence = try await permittedFence(at: key)
@@ -72,6 +81,46 @@ package struct MirrorWriter {
     return range.kvs.first?.modRevision ?? 0
   }
 
+  /// Writes the changes of consecutive revisions of the source. Several whole revisions share a transaction, and so a round trip
+  /// and a sync. The destination therefore skips some of the source's states, but has no others.
+  package mutating func write(revisions: [[Etcdserverpb.RequestOp]]) async throws {
+    var rest: ArraySlice<[Etcdserverpb.RequestOp]> = revisions[...]
+    while !rest.isEmpty {
+      let count: Int = Self.joinableCount(of: rest, operationsMax: joinedOperationsMax)
+      try await commit(revisions: rest.prefix(count))
+      rest = rest.dropFirst(count)
+    }
+  }
+
+  /// How many of the first revisions fit in one transaction, which must not change a key twice; at least 1.
+  static func joinableCount(
+    of revisions: ArraySlice<[Etcdserverpb.RequestOp]>,
+    operationsMax: Int
+  ) -> Int {
+    var keys: Set<[UInt8]> = []
+    var bytes: Int = 0
+    let fitting = revisions.prefix { operations in
+      operations.allSatisfy { operation in
+        bytes += operation.encodedSize
+        return keys.insert(operation.key).inserted && keys.count <= operationsMax && bytes <= bytesMax
+      }
+    }
+    return max(1, fitting.count)
+  }
+
+  /// Halves a rejected transaction between revisions, so that those before the one at fault are written.
+  private mutating func commit(revisions: ArraySlice<[Etcdserverpb.RequestOp]>) async throws {
+    let operations = [Etcdserverpb.RequestOp](revisions.joined())
+    guard revisions.count > 1 else { return try await write(operations) }
+    guard let rejection: ClientError = try await send(operations) else { return }
+    if rejection.code == .tooManyOperations {
+      joinedOperationsMax = min(joinedOperationsMax, operations.count / 2)
+    }
+    let middle: Int = revisions.startIndex + revisions.count / 2
+    try await commit(revisions: revisions[..<middle])
+    try await commit(revisions: revisions[middle...])
+  }
+
   /// Sends the operations in as few transactions as the limits allow.
   package mutating func write(_ operations: [Etcdserverpb.RequestOp]) async throws {
     var rest: ArraySlice<Etcdserverpb.RequestOp> = operations[...]
@@ -89,55 +138,67 @@ package struct MirrorWriter {
 
   /// Splits a transaction that exceeds the destination's limits.
   private mutating func commit(_ operations: [Etcdserverpb.RequestOp]) async throws {
-    do {
-      while try await !attempt(operations) {}
-    } catch let error as ClientError
-      where operations.count > 1 && (error.code == .tooManyOperations || error.isTooLarge)
-    {
-      let middle: Int = operations.count / 2
-      try await commit(Array(operations[..<middle]))
-      try await commit(Array(operations[middle...]))
+    guard let rejection: ClientError = try await send(operations) else { return }
+    guard operations.count > 1, rejection.code == .tooManyOperations || rejection.isTooLarge else {
+      throw rejection
     }
+    let middle: Int = operations.count / 2
+    try await commit(Array(operations[..<middle]))
+    try await commit(Array(operations[middle...]))
   }
 
-  /// Returns whether the operations were committed. Otherwise this attempt can have no further effect.
-  private mutating func attempt(_ operations: [Etcdserverpb.RequestOp]) async throws -> Bool {
-    var request = Etcdserverpb.TxnRequest(success: operations)
-    if let fence {
-      request.compare = [.isUnchanged(fence.key, fence.revision)]
-      request.failure = [.get(fence.key)]
-    }
-    switch try await sendOnce(request) {
-    case .success(let response):
-      // Another mirror has changed the fence, or a late write of this one.
-      if !response.succeeded { fence?.revision = Self.modRevision(in: response) }
-      return response.succeeded
-    case .failure(let error):
-      guard let key = fence?.key else { throw UnknownOutcome(cause: error) }
-      destination.onOutage?(error)
-      // A late duplicate of this write does no harm, so it is repeated like a read.
-      let response = try await destination.txn(
-        .init(success: [.put(.init(key: key))]),
-        isRead: true
-      )
-      if fence?.revision == 0 { onFence(key) }
-      fence?.revision = response.header?.revision ?? 0
-      return false
-    }
-  }
-
-  /// Repeats the request until it may have had an effect. The result is a failure if that effect is unknown.
-  private func sendOnce(
-    _ request: Etcdserverpb.TxnRequest
-  ) async throws(ClientError) -> Result<Etcdserverpb.TxnResponse, ClientError> {
-    try await destination.client.retrying(onFailure: destination.onOutage) {
-      () async throws(ClientError) -> Result<Etcdserverpb.TxnResponse, ClientError> in
-      do throws(ClientError) {
-        return .success(try await destination.waitingForRate.txn(request))
-      } catch {
-        guard error.outcome == .unknown, error.isTransient, !Task.isCancelled else { throw error }
-        return .failure(error)
+  /// Repeats one transaction until it is committed, or returns the destination's rejection.
+  private mutating func send(_ operations: [Etcdserverpb.RequestOp]) async throws -> ClientError? {
+    while true {
+      var request = Etcdserverpb.TxnRequest(success: operations)
+      if let fence {
+        request.compare = [.isUnchanged(fence.key, fence.revision)]
+        request.failure = [.get(fence.key)]
       }
+      switch try await sendOnce(request) {
+      case .response(let response):
+        if response.succeeded { return nil }
+        // Another mirror has changed the fence, or a late write of this one.
+        fence?.revision = Self.modRevision(in: response)
+      case .rejected(let error): return error
+      case .unknown(let error): try await changeFence(after: error)
+      }
+    }
+  }
+
+  /// Makes sure that the transaction that has ended with `error` can have no further effect.
+  private mutating func changeFence(after error: ClientError) async throws {
+    guard let key = fence?.key else { throw UnknownOutcome(cause: error) }
+    destination.onOutage?(error)
+    // A late duplicate of this write does no harm, so it is repeated like a read.
+    let response = try await destination.txn(.init(success: [.put(.init(key: key))]), isRead: true)
+    if fence?.revision == 0 { onFence(key) }
+    fence?.revision = response.header?.revision ?? 0
+  }
+
+  /// Repeats the request until it may have had an effect, or is rejected for a lasting reason.
+  private func sendOnce(_ request: Etcdserverpb.TxnRequest) async throws(ClientError) -> Outcome {
+    try await destination.client.retrying(onFailure: destination.onOutage) {
+      () async throws(ClientError) -> Outcome in
+      do throws(ClientError) {
+        return .response(try await destination.waitingForRate.txn(request))
+      } catch {
+        guard !Task.isCancelled else { throw error }
+        if error.isTransient, error.outcome == .unknown { return .unknown(error) }
+        guard !error.isTransient, error.outcome == .refused || error.isTooLarge else { throw error }
+        return .rejected(error)
+      }
+    }
+  }
+}
+
+extension Etcdserverpb.RequestOp {
+  /// The key of a put or a deletion.
+  fileprivate var key: [UInt8] {
+    switch request {
+    case .requestPut(let put): put.key
+    case .requestDeleteRange(let deletion): deletion.key
+    default: []
     }
   }
 }

@@ -47,6 +47,8 @@ enum MirrorCommand {
   ]
 
   private static let reportInterval = Duration.seconds(30)
+  /// The changes that are read while earlier ones are written.
+  private static let backlogBytesMax: Int = 2 << 20
 
   private static func run(_ invocation: Invocation) async throws {
     let flags = invocation.flags
@@ -190,15 +192,16 @@ enum MirrorCommand {
         () async throws(ClientError) in
         try await source.client.watch(range, WatchOptions(startRevision: next))
       }
-      for try await batch in watch.batches {
-        // A transaction must not change a key twice, so there is one for each revision.
-        var rest = batch.events[...]
+      try await watch.forEachBacklog(bytesMax: backlogBytesMax) { events in
+        var revisions: [[Etcdserverpb.RequestOp]] = []
+        var rest: ArraySlice<WatchEvent> = events[...]
         while let first = rest.first {
-          let same = rest.prefix { $0.revision == first.revision }
+          let same: ArraySlice<WatchEvent> = rest.prefix { $0.revision == first.revision }
           rest = rest.dropFirst(same.count)
-          try await writer.write(same.map(operation))
-          counter.add(same.count)
+          revisions.append(same.map(operation))
         }
+        try await writer.write(revisions: revisions)
+        counter.add(events.count)
       }
     }
 
