@@ -28,7 +28,9 @@ enum LeaseMethods {
   private static let keysMax = 20
 
   private static func leases(_ client: Client) async throws -> JSONValue {
-    let ids = try await retryingOverRate { () async throws(ClientError) in try await client.leases.list() }
+    let ids = try await retryingOverRate { () async throws(ClientError) in
+      try await client.leases.list()
+    }
     let found = try await Concurrency.map(Array(ids.prefix(leasesMax))) { id in
       try await status(of: id, client)
     }

@@ -66,7 +66,8 @@ enum UserMethods {
     try await roles(named: try await connection.client.auth.roles(of: user), connection)
   }
 
-  private static func roles(named names: [String], _ connection: Connection) async throws -> [Role] {
+  private static func roles(named names: [String], _ connection: Connection) async throws -> [Role]
+  {
     try zip(names, try await connection.roles(names)).map { name, result in
       // Users can have the root role even if it was never created.
       if case .failure(let error) = result, error.code == .roleNotFound, name == Role.all {

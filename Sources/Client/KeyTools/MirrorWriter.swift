@@ -102,7 +102,8 @@ package struct MirrorWriter {
     let fitting = revisions.prefix { operations in
       operations.allSatisfy { operation in
         bytes += operation.encodedSize
-        return keys.insert(operation.key).inserted && keys.count <= operationsMax && bytes <= bytesMax
+        return keys.insert(operation.key).inserted && keys.count <= operationsMax
+          && bytes <= bytesMax
       }
     }
     return max(1, fitting.count)

@@ -183,24 +183,27 @@ extension AuthEndpoint {
     to new: RoleRights
   ) async throws(APIError) {
     let patterns = old.reads.union(old.writes).union(new.reads).union(new.writes)
+    // The kind is nil for a revocation.
+    var changes: [(span: KeyLayout.Span, kind: Authpb.Permission.Kind?)] = []
     for pattern in patterns.sorted() {
       let reads = new.reads.contains(pattern)
       let writes = new.writes.contains(pattern)
       guard reads != old.reads.contains(pattern) || writes != old.writes.contains(pattern) else {
         continue
       }
-      for span in PathPattern(text: pattern).ranges(in: calls.layout) {
-        try await change { client throws(RPCError) in
-          if reads || writes {
-            let kind: Authpb.Permission.Kind = reads ? writes ? .readwrite : .read : .write
-            let permission = Authpb.Permission(permType: kind, key: span.key, rangeEnd: span.end)
-            _ = try await client.roleGrantPermission(.init(name: name, perm: permission))
-          } else {
-            _ = try await client.roleRevokePermission(
-              .init(role: name, key: span.key, rangeEnd: span.end)
-            )
-          }
-        }
+      let kind: Authpb.Permission.Kind? =
+        reads ? (writes ? .readwrite : .read) : (writes ? .write : nil)
+      changes += PathPattern(text: pattern).ranges(in: calls.layout).map { ($0, kind) }
+    }
+    try await change(each: changes) { item, client throws(RPCError) in
+      let (span, kind) = item
+      if let kind {
+        let permission = Authpb.Permission(permType: kind, key: span.key, rangeEnd: span.end)
+        _ = try await client.roleGrantPermission(.init(name: name, perm: permission))
+      } else {
+        _ = try await client.roleRevokePermission(
+          .init(role: name, key: span.key, rangeEnd: span.end)
+        )
       }
     }
   }

@@ -117,18 +117,16 @@ extension AuthEndpoint {
     try await change { client throws(RPCError) in
       _ = try await client.userAdd(.init(name: name, password: password))
     }
-    for role in Set(name == "root" ? roles + ["root"] : roles).sorted() {
-      try await grant(role, to: name)
-    }
+    try await grant(Set(name == "root" ? roles + ["root"] : roles), to: name)
   }
 
-  private func grant(_ role: String, to user: String) async throws(APIError) {
-    if role == "root", !host.roles.contains(where: { $0.name == role }) {
+  private func grant(_ roles: Set<String>, to user: String) async throws(APIError) {
+    if roles.contains("root"), !host.roles.contains(where: { $0.name == "root" }) {
       try await change { client throws(RPCError) in
-        _ = try await client.roleAdd(.init(name: role))
+        _ = try await client.roleAdd(.init(name: "root"))
       }
     }
-    try await change { client throws(RPCError) in
+    try await change(each: roles.sorted()) { role, client throws(RPCError) in
       _ = try await client.userGrantRole(.init(user: user, role: role))
     }
   }
@@ -160,11 +158,11 @@ extension AuthEndpoint {
         _ = try await client.userChangePassword(.init(name: name, password: password))
       }
     }
-    for role in roles.subtracting(old.roles).sorted() { try await grant(role, to: name) }
-    for role in Set(old.roles).subtracting(roles).sorted() {
-      try await change { client throws(RPCError) in
-        _ = try await client.userRevokeRole(.init(name: name, role: role))
-      }
+    try await grant(roles.subtracting(old.roles), to: name)
+    try await change(each: Set(old.roles).subtracting(roles).sorted()) {
+      role,
+      client throws(RPCError) in
+      _ = try await client.userRevokeRole(.init(name: name, role: role))
     }
     return .json(answer(try existingUser(name)))
   }

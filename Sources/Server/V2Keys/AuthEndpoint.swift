@@ -1,3 +1,4 @@
+import MartletBase
 import MartletJSON
 import MartletProto
 import MartletRPC
@@ -84,6 +85,18 @@ struct AuthEndpoint: Sendable {
       try await body(AuthClient(calls.client))
     } catch {
       throw APIError(error.code == .unavailable ? 500 : 400, error.status.message)
+    }
+  }
+
+  /// Makes one change for each item. They are in flight together, so they must not depend on each other.
+  func change<Item: Sendable>(
+    each items: [Item],
+    _ body: @escaping @Sendable (Item, AuthClient) async throws(RPCError) -> Void
+  ) async throws(APIError) {
+    try await change { client throws(RPCError) in
+      _ = try await Concurrency.map(items) { item async throws(RPCError) in
+        try await body(item, client)
+      }
     }
   }
 }

@@ -1,12 +1,15 @@
 import MartletBase
 import MartletProto
 
-/// A node that is to be on another lease, because that of a directory above has changed. Nothing else of it changes for
-/// anybody.
+/// The move of a node to another lease, because the lease of an ancestor has changed. Clients see no change of the node.
 struct LeaseMove: Sendable {
   let node: StoredNode
   let record: NodeRecord
   let lease: Int64
+
+  /// The most moves in one transaction, and the most bytes of their keys and values.
+  static let batchCountMax: Int = 64
+  static let batchBytesMax: Int = 256 << 10
 
   init(_ node: StoredNode, to target: ExistingParent, ownsLease: Bool) {
     self.node = node
@@ -20,7 +23,10 @@ struct LeaseMove: Sendable {
     self.record = record
   }
 
-  /// Adds the move to a transaction that is done only if the node is as it was.
+  /// The lease that the node had to itself before the move.
+  var releasedLease: Int64? { node.record.ownsLease && !record.ownsLease ? node.lease : nil }
+
+  /// Adds the move to a transaction that succeeds only if the node is unchanged.
   func join(_ transaction: inout Etcdserverpb.TxnRequest, in layout: KeyLayout) {
     let key = node.isDirectory ? layout.directory(node.path) : layout.file(node.path)
     transaction.compare.append(.isUnchanged(key, since: node.revision))
@@ -29,8 +35,14 @@ struct LeaseMove: Sendable {
 }
 
 extension StoreCalls {
-  /// The nodes in a directory that are not yet on the lease on which they are to be, now that the directory is on that
-  /// of `existingParent`. Stops after `countMax` of them, and after nodes whose keys and values have `bytesMax` bytes.
+  /// The transactions of one directory's moves that are in flight.
+  private static let batchesInFlightMax: Int = 16
+
+  /// The other half of a transaction's operations is left for the directory, or for nesting.
+  var movesPerTransaction: Int { max(1, min(LeaseMove.batchCountMax, operationsMax / 2)) }
+
+  /// The moves that the nodes in a directory need if it is on the lease of `existingParent`. Grants the leases of those that
+  /// now expire before the directory. Stops after `countMax` moves, and after nodes whose keys and values have `bytesMax` bytes.
   func moves(
     in directory: NodePath,
     below existingParent: ExistingParent,
@@ -40,76 +52,91 @@ extension StoreCalls {
     // A directory may hold more than an event loop should look through.
     try await withTaskExecutorPreference(globalConcurrentExecutor) {
       () async throws(KeysError) in
-      try await findMoves(
+      let span = layout.subtree(of: directory)
+      let (pairs, share) = try await pairs(.init(key: span.key, rangeEnd: span.end))
+      defer { withExtendedLifetime(share) {} }
+      let plan = LeaseMovePlan(
+        pairs.compactMap { StoredNode($0, in: layout) },
         in: directory,
         below: existingParent,
         countMax: countMax,
         bytesMax: bytesMax
       )
-    }
-  }
-
-  private func findMoves(
-    in directory: NodePath,
-    below existingParent: ExistingParent,
-    countMax: Int,
-    bytesMax: Int
-  ) async throws(KeysError) -> [LeaseMove] {
-    let span = layout.subtree(of: directory)
-    let (pairs, share) = try await pairs(.init(key: span.key, rangeEnd: span.end))
-    defer { withExtendedLifetime(share) {} }
-    let nodes = pairs.compactMap { StoredNode($0, in: layout) }
-      .sorted { $0.path.bytes.lexicographicallyPrecedes($1.path.bytes) }
-    var leases = [directory: existingParent]
-    var moves: [LeaseMove] = []
-    var bytesLeft = bytesMax
-    for node in nodes {
-      // A transaction names the key twice.
-      bytesLeft -= 2 * node.path.bytes.count + node.record.value.count
-      guard moves.count < countMax, bytesLeft >= 0 else { break }
-      // A directory comes before what is in it.
-      guard let above = leases[node.path.parent] else { continue }
-      let target = try await lease(for: node, below: above)
-      if node.isDirectory { leases[node.path] = target }
-      if target.lease != node.lease {
-        moves.append(LeaseMove(node, to: target, ownsLease: target.lease != above.lease))
+      let granted: [Int64] = try await Concurrency.map(plan.grants) {
+        [self] expiration async throws(KeysError) in
+        try await grantLease(until: expiration)
       }
+      return plan.moves(granted: granted)
     }
-    return moves
   }
 
-  /// Moves what others have put into a directory meanwhile, and what was too much for one transaction.
-  func moveRest(
-    in directory: NodePath,
-    below existingParent: ExistingParent
-  ) async throws(KeysError) {
-    while true {
-      let moves = try await moves(in: directory, below: existingParent)
-      if moves.isEmpty { return }
-      for move in moves {
-        var transaction = Etcdserverpb.TxnRequest()
-        move.join(&transaction, in: layout)
-        if try await transact(transaction).succeeded { settle(move) }
+  /// Moves the nodes that did not fit into the directory's own transaction, and those that others have written meanwhile.
+  ///
+  /// A concurrent request may give the directory yet another lease. The nodes then move to that one, so that on return none
+  /// is left on an earlier lease, which the caller revokes. Returns the leases that the moved nodes had to themselves.
+  func moveRest(in path: NodePath) async throws(KeysError) -> [Int64] {
+    var released: [Int64] = []
+    while let directory: StoredNode = try await locate(path).directory {
+      let target = ExistingParent(lease: directory.lease, leaseEnd: directory.record.leaseEnd)
+      let moves: [LeaseMove] = try await moves(in: path, below: target)
+      if moves.isEmpty { break }
+      let condition: Etcdserverpb.Compare = .isOn(lease: directory.lease, layout.directory(path))
+      let results: [[Int64]] = try await withTaskExecutorPreference(globalConcurrentExecutor) {
+        () async throws(KeysError) in
+        try await Concurrency.map(batches(of: moves), atOnce: Self.batchesInFlightMax) {
+          [self] batch async throws(KeysError) in
+          try await commit(batch, if: condition)
+        }
       }
+      released += results.joined()
+    }
+    return released
+  }
+
+  /// Revokes the former leases of moved nodes. Call it only after all moves: a subdirectory moves before or after its nodes.
+  func revokeSoon(released leases: [Int64]) {
+    guard !leases.isEmpty else { return }
+    Task { await revokeLeases(leases) }
+  }
+
+  private func batches(of moves: [LeaseMove]) -> [ArraySlice<LeaseMove>] {
+    var batches: [ArraySlice<LeaseMove>] = []
+    var rest: ArraySlice<LeaseMove> = moves[...]
+    while !rest.isEmpty {
+      var bytes: Int = 0
+      let fitting: ArraySlice<LeaseMove> = rest.prefix(movesPerTransaction).prefix { move in
+        bytes += move.node.moveBytes
+        return bytes <= LeaseMove.batchBytesMax
+      }
+      let count: Int = max(1, fitting.count)
+      batches.append(rest.prefix(count))
+      rest = rest.dropFirst(count)
+    }
+    return batches
+  }
+
+  /// Each move is a nested transaction, so that a node that changes often does not hold up the others. Returns the released leases.
+  private func commit(
+    _ moves: ArraySlice<LeaseMove>,
+    if condition: Etcdserverpb.Compare
+  ) async throws(KeysError) -> [Int64] {
+    let operations: [Etcdserverpb.RequestOp] = moves.map { move in
+      var nested = Etcdserverpb.TxnRequest()
+      move.join(&nested, in: layout)
+      return Etcdserverpb.RequestOp(request: .requestTxn(nested))
+    }
+    let response = try await transact(.init(compare: [condition], success: operations))
+    return zip(moves, response.responses).compactMap { move, result in
+      guard case .responseTxn(let nested)? = result.response, nested.succeeded else { return nil }
+      return move.releasedLease
     }
   }
 
-  /// To be called when a node was moved: revokes the lease that it had to itself before.
-  func settle(_ move: LeaseMove) {
-    if !move.record.ownsLease { letGo(move.node) }
-  }
-
-  /// The lease that a node is to be on: its own when that ends first.
-  private func lease(
-    for node: StoredNode,
-    below above: ExistingParent
-  ) async throws(KeysError) -> ExistingParent {
-    let expiration = node.record.expiration
-    guard expiration != 0, above.lease == 0 || expiration < above.leaseEnd else { return above }
-    if node.record.ownsLease { return ExistingParent(lease: node.lease, leaseEnd: expiration) }
-    let left = max(0, (expiration - SystemTime.wallNanoseconds) / 1_000_000_000)
-    let lease = try await grantLease(seconds: left + 1)
-    expirations.add(lease.id, at: expiration)
-    return ExistingParent(lease: lease.id, leaseEnd: expiration)
+  /// Grants a lease that is revoked at `expiration`, in nanoseconds since 1970.
+  private func grantLease(until expiration: Int64) async throws(KeysError) -> Int64 {
+    let left: Int64 = max(0, (expiration - SystemTime.wallNanoseconds) / 1_000_000_000)
+    let lease: Int64 = try await grantLease(seconds: left + 1).id
+    expirations.add(lease, at: expiration)
+    return lease
   }
 }

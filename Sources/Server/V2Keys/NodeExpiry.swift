@@ -59,7 +59,7 @@ struct NodeExpiry {
   private static let interval = Duration.milliseconds(100)
   /// How often the wall clock is read while a lease is scheduled, because it may be set.
   private static let clockNanoseconds: Int64 = 1_000_000_000
-  /// The number of keys per read, and of concurrent revocations.
+  /// The number of keys per read.
   private static let batchSize = 128
 
   private let calls: StoreCalls
@@ -159,14 +159,7 @@ struct NodeExpiry {
   }
 
   private func revokeDue(of schedule: ExpirationSchedule) async {
-    let calls = self.calls
-    var rest = schedule.due(at: SystemTime.wallNanoseconds) { calls.host.hasLease($0) }[...]
-    while !rest.isEmpty, !Task.isCancelled {
-      let batch = rest.prefix(Self.batchSize)
-      await withTaskGroup(of: Void.self) { group in
-        for lease in batch { group.addTask { await calls.revokeLease(lease) } }
-      }
-      rest = rest.dropFirst(batch.count)
-    }
+    let now: Int64 = SystemTime.wallNanoseconds
+    await calls.revokeLeases(schedule.due(at: now) { calls.host.hasLease($0) })
   }
 }

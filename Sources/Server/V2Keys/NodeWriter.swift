@@ -2,8 +2,8 @@ import MartletProto
 
 /// Executes one member's requests that change nodes.
 ///
-/// The most common request, setting a file, is one transaction that assumes that the parent
-/// directories exist. Every other request reads first, decides as etcd does, and writes on
+/// The most common request, setting a file, is one transaction on condition that its directory
+/// exists without a TTL. Every other request reads first, decides as etcd does, and writes on
 /// condition that the state that it read is unchanged; otherwise it starts over.
 struct NodeWriter: Sendable {
   let calls: StoreCalls
@@ -18,10 +18,6 @@ struct NodeWriter: Sendable {
   /// The total length of the paths of the directories that one request may create. Each is stored with its whole path, so the
   /// total grows with the square of the request's size.
   private static let createdBytesMax: Int = 4 << 20
-  /// How many nodes move to another lease in the transaction that changes their directory, and how many bytes their
-  /// keys and values have. The others follow one by one.
-  private static let movesMax = 64
-  private static let movedBytesMax = 256 << 10
 
   func write(_ request: KeysRequest) async throws(KeysError) -> KeysEvent {
     await calls.host.limitHistory()
@@ -88,6 +84,7 @@ struct NodeWriter: Sendable {
     _ request: KeysRequest,
     _ lease: NodeLease
   ) async throws(KeysError) -> KeysEvent? {
+    guard mayHavePlainParent(request.path) else { return nil }
     let (transaction, record) = transaction(toSet: request, lease)
     return event(of: request, lease, record, try await calls.transact(transaction))
   }
@@ -98,13 +95,25 @@ struct NodeWriter: Sendable {
     _ request: KeysRequest,
     _ done: @escaping (Result<KeysEvent?, KeysError>) -> Void
   ) {
-    guard request.timeToLive == nil, !request.path.isRoot, !calls.host.hasExcessHistory else {
+    guard request.timeToLive == nil, !request.path.isRoot, !calls.host.hasExcessHistory,
+      mayHavePlainParent(request.path)
+    else {
       return done(.success(nil))
     }
     let (transaction, record) = transaction(toSet: request, .none)
     calls.transact(transaction) { answer in
       done(answer.map { event(of: request, .none, record, $0) })
     }
+  }
+
+  /// False if this member's store shows that the directory is missing or has a TTL. A transaction that fails for that reason
+  /// would cost a sync. The store may be behind, so this only selects the first attempt.
+  private func mayHavePlainParent(_ path: NodePath) -> Bool {
+    let parent: NodePath = path.parent
+    guard !parent.isRoot else { return true }
+    let request = Etcdserverpb.RangeRequest(key: calls.layout.directory(parent), serializable: true)
+    guard let response = calls.host.read(request) else { return true }
+    return response.kvs.first?.lease == 0
   }
 
   private func transaction(
@@ -184,8 +193,8 @@ struct NodeWriter: Sendable {
       moves = try await calls.moves(
         in: path,
         below: own,
-        countMax: min(Self.movesMax, calls.operationsMax / 2),
-        bytesMax: Self.movedBytesMax
+        countMax: calls.movesPerTransaction,
+        bytesMax: LeaseMove.batchBytesMax
       )
     }
     for move in moves { move.join(&transaction, in: layout) }
@@ -193,7 +202,8 @@ struct NodeWriter: Sendable {
     guard answer.succeeded else { return nil }
     if place.directory != nil {
       do throws(KeysError) {
-        try await calls.moveRest(in: path, below: own)
+        let released: [Int64] = try await calls.moveRest(in: path)
+        calls.revokeSoon(released: moves.compactMap(\.releasedLease) + released)
       } catch {
         // The directory itself has changed.
         var error = error
@@ -201,7 +211,6 @@ struct NodeWriter: Sendable {
         throw error
       }
     }
-    for move in moves { calls.settle(move) }
     calls.settle(lease, record)
     calls.letGo(place.node)
     return outcome.event(at: answer.revision, path: path, record)

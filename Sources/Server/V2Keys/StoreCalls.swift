@@ -74,6 +74,14 @@ final class StoreCalls: Sendable {
     _ = try? await LeaseClient(client).leaseRevoke(Etcdserverpb.LeaseRevokeRequest(id: id))
   }
 
+  /// Like `revokeLease`, for many at once. Stops if the task is cancelled.
+  func revokeLeases(_ ids: [Int64]) async {
+    _ = try? await Concurrency.map(ids) { [self] id in
+      try Task.checkCancellation()
+      await revokeLease(id)
+    }
+  }
+
   /// Watches all nodes from a revision on, or from now on if it is 0. The responses need a
   /// `RevisionAssembler`.
   func watch(

@@ -133,7 +133,7 @@ package struct StoreImport: Sendable {
         rest = rest.dropFirst(batch.count)
       }
     } catch {
-      for lease in leases.values where !Task.isCancelled { await calls.revokeLease(lease) }
+      await calls.revokeLeases(Array(leases.values))
       throw error
     }
     // A watcher that has seen all of etcd's events continues at `index + 1`. Others get error 401, and so do all when
@@ -199,18 +199,12 @@ package struct StoreImport: Sendable {
     let calls = self.calls
     let now = SystemTime.wallNanoseconds
     let owners = nodes.filter(\.record.ownsLease)
-    let granted = await withTaskGroup(of: (NodePath, Int64?).self) { group in
-      for node in owners {
-        let left = max(0, (node.record.expiration - now) / 1_000_000_000)
-        let seconds = left + Self.leaseMarginSeconds
-        group.addTask { (node.path, try? await calls.grantLease(seconds: seconds).id) }
-      }
-      var granted: [NodePath: Int64] = [:]
-      for await (path, lease) in group { granted[path] = lease }
-      return granted
+    let granted: [Int64?] = await Concurrency.map(owners) { node in
+      let left = max(0, (node.record.expiration - now) / 1_000_000_000)
+      return try? await calls.grantLease(seconds: left + Self.leaseMarginSeconds).id
     }
-    leases.merge(granted) { $1 }
-    guard granted.count == owners.count else {
+    for (node, lease) in zip(owners, granted) { leases[node.path] = lease }
+    guard !granted.contains(nil) else {
       throw Failure(description: "a lease could not be granted; check for alarms and a quorum")
     }
   }

@@ -68,7 +68,10 @@ package struct VersionSearch<Kept: Sendable>: Sendable {
         missingCount >= Self.dividedCountMin
       else { continue }
       let bottom: Int64 = max(floor, older?.lastRevision ?? 0)
-      let distance: Int64 = min((top - bottom) / 2, revisionsPerVersion(to: version) * missingCount / 2)
+      let distance: Int64 = min(
+        (top - bottom) / 2,
+        revisionsPerVersion(to: version) * missingCount / 2
+      )
       guard distance > 0 else { continue }
       revisions.append(top - distance)
       guessesLeft -= 1
@@ -120,7 +123,8 @@ package struct VersionSearch<Kept: Sendable>: Sendable {
   /// The mean distance of the versions from the newest down to this one. It is bounded, so that it can be multiplied.
   private func revisionsPerVersion(to version: Version) -> Int64 {
     let other: Version = version.number < newest.number ? version : versions[versions.count - 1]
-    let distance: Int64 = (newest.modRevision - other.modRevision) / max(1, newest.number - other.number)
+    let distance: Int64 =
+      (newest.modRevision - other.modRevision) / max(1, newest.number - other.number)
     return min(distance, Int64(Int32.max))
   }
 }

@@ -115,7 +115,9 @@ struct ExportCommand {
             for var entry in try await KeyEntry.exporting(pairs, leases: &leases) {
               entry.key.removeFirst(keyPrefix.count)
               guard !entry.key.isEmpty else {
-                throw Failure.badArguments("--key-prefix is a key itself, so its name would be empty")
+                throw Failure.badArguments(
+                  "--key-prefix is a key itself, so its name would be empty"
+                )
               }
               try list.add(entry.json, lines: YAMLText.item(entry))
             }
@@ -144,11 +146,15 @@ struct ExportCommand {
     try await invocation.withKeys { connection in
       let wanted: Int64 = try await point.revision(connection)
       let (_, revision) = try await LongWork.run("checking", isWanted: true) { work in
-        try await forEachPage(at: wanted, connection, work) { for pair in $0 { try export.plan(pair) } }
+        try await forEachPage(at: wanted, connection, work) {
+          for pair in $0 { try export.plan(pair) }
+        }
       }
       _ = try await LongWork.run("exporting", isWanted: true) { work in
         try export.begin(prunes: invocation.flags.bool("prune"))
-        return try await forEachPage(at: revision, connection, work) { for pair in $0 { try export.write(pair) } }
+        return try await forEachPage(at: revision, connection, work) {
+          for pair in $0 { try export.write(pair) }
+        }
       }
       try export.finish()
     }

@@ -59,7 +59,8 @@ enum MaintenanceCommands {
       let active = try await connection.call(API.alarmList)
       guard action == .deactivate else { return invocation.printer.alarms(active) }
       // Each alarm is disarmed separately, because older releases of etcd ignore a request that names no member.
-      let results: [[Etcdserverpb.AlarmMember]] = try await Concurrency.map(active.alarms) { alarm in
+      let results: [[Etcdserverpb.AlarmMember]] = try await Concurrency.map(active.alarms) {
+        alarm in
         let request = Etcdserverpb.AlarmRequest(
           action: action,
           memberID: alarm.memberID,
