@@ -30,7 +30,20 @@ extension EtcdKey {
       metadataKey: Martletpb.CredentialTable.metadataKey,
       subject: "the credentials",
       level: FeatureLevel(7),
-      isValid: { (try? Martletpb.CredentialTable(decoding: $0)) != nil }
+      isValid: { (try? Martletpb.CredentialTable(decoding: $0)) != nil },
+      exported: { (try? Martletpb.CredentialTable(decoding: $0))?.atLevel8.encoded() ?? $0 }
+    ),
+    // It replaces the previous record, whose revocations may cover more certificates.
+    MartletRecord(
+      key: "martletCredentials9",
+      metadataKey: Martletpb.CredentialTable.metadataKey,
+      subject: "the credentials",
+      level: FeatureLevel(7),
+      isValid: { (try? Martletpb.CredentialTable(decoding: $0)) != nil },
+      exported: {
+        guard let table = try? Martletpb.CredentialTable(decoding: $0) else { return nil }
+        return table.atLevel8 == table ? nil : $0
+      }
     ),
     MartletRecord(
       key: "martletLimits",

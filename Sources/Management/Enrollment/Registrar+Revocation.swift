@@ -114,7 +114,7 @@ extension Registrar {
     let matches = log.table.certificates.filter {
       $0.serial.hasPrefix(digits) || $0.includes(digits)
     }
-    guard matches.count <= 1 else {
+    guard matches.allSatisfy({ $0.includes(matches[0].serial) }) else {
       throw .invalidArgument("several serial numbers begin with these digits")
     }
     guard let match = matches.first else {

@@ -174,6 +174,19 @@ struct CertificateRenewalTests {
     #expect(cluster.accepts(first))
   }
 
+  /// A release without renewals leaves such a table.
+  @Test func aRevocationOfAnyRecordOfAFamilyCounts() throws {
+    var cluster = try Cluster()
+    cluster.apply(.init(revokedUser: "app"))
+    cluster.now = 1
+    var first: Record = cluster.issue()
+    cluster.now = 600
+    #expect(cluster.renew(first) != nil)
+    first.revoked = 700
+    cluster.table.certificates.append(first)
+    #expect(!cluster.accepts(first))
+  }
+
   /// Copies of a certificate are renewed, and the proposals are applied late. In between, the access ends in one of its ways.
   @Test(arguments: UInt64(1)...200)
   func theEndOfAccessCoversAllSuccessors(seed: UInt64) throws {

@@ -32,9 +32,11 @@ package struct Revocations: Hashable, Sendable {
   package func contains(serial: String, user: String, authority: String, issued: Int64) -> Bool {
     guard let generation = generations[authority] else { return retired.contains(authority) }
     let record = Martletpb.CertificateRecord(user: user, generation: generation, issued: issued)
-    let verdict: Verdict? = verdicts[CertificateSerial(serial).family]?.first {
+    // A release without renewals records each certificate of a family separately.
+    let related: [Verdict] = verdicts[CertificateSerial(serial).family, default: []].filter {
       $0.serial.isRelated(to: serial)
     }
-    return verdict?.isRevoked ?? users[user]?.covers(record) ?? false
+    guard related.isEmpty else { return related.contains(where: \.isRevoked) }
+    return users[user]?.covers(record) ?? false
   }
 }
