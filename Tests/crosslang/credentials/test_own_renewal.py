@@ -111,6 +111,18 @@ def test_refusals(single, tmp_path):
             assert (response.status, b"BEGIN" in response.read()) == (status, status == 200), path
 
 
+def test_a_rotation_lists_a_certificate_and_its_successor_once(tmp_path):
+    with ManagedCluster(1) as cluster:
+        member, files = cluster.members[0], new_client(cluster, "app", tmp_path)
+        first = files.copy(tmp_path / "first")
+        serial = renew(cluster, files, "--force")["serial"][:16]
+        cluster.ctl("authority", "rotate")
+        with contextlib.closing(first.connect(member)) as old, contextlib.closing(files.connect(member)) as new:
+            assert old.is_served() and new.is_served()
+            [row] = [line for line in cluster.ctl("authority", "status").stdout.splitlines() if serial in line]
+        assert row.endswith("connected now")
+
+
 def test_a_kill_at_any_rename_and_a_failed_write_leave_working_files(tmp_path):
     library, source = tmp_path / "kill.so", pathlib.Path(__file__).with_name("killed_rename.c")
     subprocess.run(["clang", "-shared", "-fPIC", "-o", library, source], check=True)

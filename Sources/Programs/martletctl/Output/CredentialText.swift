@@ -58,15 +58,20 @@ enum CredentialText {
     )
   }
 
+  /// A certificate and its successors have the same short serial number, so they share a row with the latest expiry and use.
   static func table(_ notices: [Martletpb.CertificateNotice]) -> TextTable {
-    TextTable(
+    let serials: [String] = notices.map { short($0.certificate?.serial ?? "") }
+    var families: [String: [Martletpb.CertificateNotice]] =
+      Dictionary(zip(serials, notices.map { [$0] }), uniquingKeysWith: +)
+    return TextTable(
       headings: ["SERIAL", "USER", "EXPIRES", "LAST USED"],
-      rows: notices.map { notice in
-        let record = notice.certificate ?? .init()
-        let use = notice.lastUsed == 0 ? "not since the members started" : time(notice.lastUsed)
+      rows: serials.compactMap { serial in
+        guard let family = families.removeValue(forKey: serial) else { return nil }
+        let lastUsed: Int64 = family.map(\.lastUsed).max() ?? 0
+        let use: String = lastUsed == 0 ? "not since the members started" : time(lastUsed)
         return [
-          short(record.serial), Printer.name(record.user), time(record.expires),
-          notice.isConnected ? "connected now" : use,
+          serial, Printer.name(family[0].user), time(family.map(\.expires).max() ?? 0),
+          family.contains(where: \.isConnected) ? "connected now" : use,
         ]
       }
     )
