@@ -179,10 +179,29 @@ def test_a_refused_file_changes_nothing(admin):
         ("settings:\n  quota-backend-bytes: lots\n", INVALID, "cluster.yaml:14: quota-backend-bytes: expected"),
         ("settings:\n  backup-retention: 6m\n", 1, "cluster.yaml:14: a retention of less than an hour"),
         ("settings:\n  audit-log: /srv/audit.log\n", 1, "the path is outside"),
+        ("settings:\n  backup-retention: 9d\n  quota-backend-bytes: 8\n", 1, "cluster.yaml:15: "),
+        ("settings:\n  quota-backend-bytes: 8\n", 1, "all writes would be rejected"),
+        ("settings:\n  require-encryption: true\n", 1, "it has no --encryption-key-file"),
+        ("settings:\n  auto-compaction-mode: revision\n  auto-compaction-retention: 24h\n", 1, "a number of revisions"),
     ]:
-        assert message in admin.apply(ACCESS + rest, "--prune", code=code).stderr
+        dry, real = (admin.apply(ACCESS + rest, "--prune", *flags, code=code).stderr for flags in (["--dry-run"], []))
+        assert message in dry and message in real
     assert admin.export() == before
-    admin.apply("settings: {backup-retention: 6m}", "--force")
+    forced = "settings: {backup-retention: 6m, require-encryption: true}"
+    admin.apply(forced, "--force", "--dry-run", code=DRIFT)
+    admin.apply(forced, "--force")
+
+
+def test_a_dry_run_asks_every_member_about_the_settings(tmp_path):
+    backup = tmp_path / "backup"
+    with ManagedCluster(1, flags=[STEADY], init_flags=[f"--setting-dirs={tmp_path}"]) as cluster:
+        strict = cluster.join("strict", "--auto-compaction-mode=revision")
+        cluster.eventually("status", "--wait=60s")
+        before = cluster.ctl("cluster", "export").stdout
+        for settings in (f"backup-url: 'file://{backup}'", "auto-compaction-mode: periodic, auto-compaction-retention: 24h"):
+            done = cluster.ctl("apply", "--dry-run", "-", stdin=f"settings: {{{settings}}}", at=cluster.members[0], check=False)
+            assert done.returncode == 1 and f"at {strict.name}: " in done.stderr, done.stderr
+        assert cluster.ctl("cluster", "export").stdout == before
 
 
 def test_a_user_without_the_root_role_can_neither_export_nor_compare_passwords(admin):

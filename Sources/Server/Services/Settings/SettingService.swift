@@ -13,8 +13,8 @@ final class SettingService: SettingsService {
   private let loop: RequestLoop
   private let own: any MemberSettingSource
 
-  /// Longer than the limits that a member has for its own part, so that a hung target is no unreachable member.
-  private static let peerTimeouts = (check: Duration.seconds(8), list: Duration.seconds(4))
+  /// Longer than the limit that a member has for its own part.
+  private static let peerTimeout: Duration = .seconds(4)
 
   private static let checkedSettingsMax: Int = 100
 
@@ -37,7 +37,8 @@ final class SettingService: SettingsService {
     Task { [loop, own, message, id = call.id] in
       do throws(RPCStatus) {
         if !message.value.isEmpty, !message.skipsChecks {
-          try await SettingService.check(message, own, loop.shared)
+          let proposed = Martletpb.Setting(name: message.name, value: message.value)
+          try await SettingCheck(own: own, shared: loop.shared).check(proposed)
         }
         let encoded: [UInt8] = message.encoded()
         loop.calls.withCall(id) { call in
@@ -49,6 +50,7 @@ final class SettingService: SettingsService {
     }
   }
 
+  /// With the metadata `martlet-try-last-setting`, the call also fails if `setSetting` would reject the last setting after the others.
   func checkSettings(
     _ request: IncomingMessage<Martletpb.CheckSettingsRequest.View>,
     _ call: ServerCall
@@ -58,14 +60,27 @@ final class SettingService: SettingsService {
       return call.finish(RPCStatus(.invalidSetting, details: details))
     }
     var response = Martletpb.CheckSettingsResponse(header: loop.shared.responseHeader)
+    var valid: [Martletpb.Setting] = []
     for setting in Martletpb.CheckSettingsRequest(request.view).settings {
       do throws(ConfigurationError) {
-        response.settings.append(.init(value: try Self.stored(setting.value, of: setting.name)))
+        let value: String = try Self.stored(setting.value, of: setting.name)
+        response.settings.append(.init(value: value))
+        valid.append(.init(name: setting.name, value: value))
       } catch {
         response.settings.append(.init(problem: error.message))
       }
     }
-    call.respond(with: response)
+    guard call.header(named: "martlet-try-last-setting") != nil,
+      valid.count == response.settings.count, let last = valid.popLast(), !last.value.isEmpty
+    else { return call.respond(with: response) }
+    Task { [loop, own, valid, response, id = call.id] in
+      do throws(RPCStatus) {
+        try await SettingCheck(own: own, shared: loop.shared).check(last, after: valid)
+        loop.calls.respond(id, response)
+      } catch {
+        loop.calls.finishCall(id, error)
+      }
+    }
   }
 
   /// The text that the cluster stores for a value of a request.
@@ -73,37 +88,6 @@ final class SettingService: SettingsService {
   {
     let setting = try ClusterSetting(name: name)
     return value.isEmpty ? "" : try setting.checked(value)
-  }
-
-  /// Throws if a reachable member refuses the value.
-  private static func check(
-    _ message: Martletpb.SetSettingRequest,
-    _ own: any MemberSettingSource,
-    _ shared: MemberContext
-  ) async throws(RPCStatus) {
-    if let failure = await shared.local.linearizableReadFailure() { throw RPCStatus(failure) }
-    let proposed = Martletpb.Setting(name: message.name, value: message.value)
-    let version: UInt64 = shared.status.settings.version
-    let (ownRefusal, (shares, _)) = await concurrently {
-      await own.refusal(of: proposed, after: version)
-    } and: {
-      await LoadReporter.fromPeers(shared, timeout: peerTimeouts.check) {
-        (peer, options) async throws(RPCError) in
-        try await peer.checkSetting(.init(version: version, proposed: proposed), options: options)
-      }
-    }
-    var refusals: [(name: String, reason: String)] = shares.map { ($0.0, $0.1.refusal) }
-    refusals.append((own.effective.configuration.name, ownRefusal ?? ""))
-    let byReason = Dictionary(grouping: refusals.filter { !$0.reason.isEmpty }, by: \.reason)
-    guard !byReason.isEmpty else { return }
-    let clauses: [String] = byReason.map { reason, members in
-      "at \(members.map(\.name).sorted().joined(separator: ", ")): \(reason)"
-    }
-    let reasons: String = clauses.sorted().joined(separator: "; ")
-    throw RPCStatus(
-      .failedPrecondition,
-      "\(StatusKind.settingRefused.text) \(message.name) was not changed: \(reasons)"
-    )
   }
 
   func listSettings(
@@ -121,7 +105,7 @@ final class SettingService: SettingsService {
     }
   }
 
-  private static func list(
+  static func list(
     _ own: any MemberSettingSource,
     _ shared: MemberContext
   ) async -> Martletpb.ListSettingsResponse {
@@ -129,7 +113,7 @@ final class SettingService: SettingsService {
     let (ownShare, (shares, missing)) = await concurrently {
       await own.report(after: table.version)
     } and: {
-      await LoadReporter.fromPeers(shared, timeout: peerTimeouts.list) {
+      await LoadReporter.fromPeers(shared, timeout: peerTimeout) {
         (peer, options) async throws(RPCError) in
         try await peer.effectiveSettings(.init(version: table.version), options: options)
       }

@@ -102,7 +102,7 @@ struct ApplyCommand {
     printer.printResult(isApplied: true)
   }
 
-  /// The safeguards of `setting set`.
+  /// The safeguards of `setting set`, and the members' checks.
   private func checkSettings(of plan: Plan, _ file: ClusterFile) async throws {
     let settings: [String: String?] = plan.settings
     for case (let setting, let value?) in settings.sorted(by: { $0.key < $1.key }) {
@@ -113,11 +113,22 @@ struct ApplyCommand {
           keepsRetention: settings["auto-compaction-retention"] == nil,
           connection.client.settings.withDeadline(connection.timeout)
         )
-      } catch var failure as Failure {
-        failure.message = "\(name):\(file.line(ofSetting: setting) ?? 1): \(failure)"
-        throw failure
+      } catch let failure as Failure {
+        throw locating(failure, at: setting, in: file)
       }
     }
+    do throws(PlanRunner.StepFailure) {
+      try await plan.trySettings(on: connection)
+    } catch {
+      guard case .setting(let setting, _, _) = error.step else { throw error }
+      throw locating(Failure(error.cause), at: setting, in: file)
+    }
+  }
+
+  private func locating(_ failure: Failure, at setting: String, in file: ClusterFile) -> Failure {
+    var located: Failure = failure
+    located.message = "\(name):\(file.line(ofSetting: setting) ?? 1): \(failure)"
+    return located
   }
 
   private func execute(_ plan: Plan) async throws {
