@@ -1,3 +1,4 @@
+import MartletApply
 import MartletClient
 import MartletFlags
 import MartletHealth
@@ -94,7 +95,6 @@ enum LimitCommands {
       limit[resource] = given.contains(resource) ? try value(of: resource, invocation) : unchanged
     }
     let response: Martletpb.SetLimitResponse = try await change(limit, invocation)
-    if let problem = response.omission(of: limit) { throw Failure(.error, problem) }
     let result: Martletpb.Limit = response.limit ?? limit
     guard invocation.format != .json else { return printJSON(.object(fields(result))) }
     let text: String = limited(result).map { "\($0.rawValue) \(self.text(result[$0], $0, result))" }
@@ -128,8 +128,9 @@ enum LimitCommands {
     guard invocation.arguments.isEmpty else {
       throw Failure.badArguments("limit list command accepts no arguments")
     }
-    let response: Martletpb.ListLimitsResponse =
-      try await call("Limits/ListLimits", Martletpb.ListLimitsRequest(), isRead: true, invocation)
+    let response: Martletpb.ListLimitsResponse = try await withLimits(invocation) {
+      try await $0.call("Limits/ListLimits", Martletpb.ListLimitsRequest(), isRead: true)
+    }
     defer { for member in response.missing { Streams.warn("Warning: \(member.warning)") } }
     guard invocation.format != .json else { return printJSON(.array(response.limits.map(json))) }
     var table = TextTable(headings: ["RESOURCE", "USED", "MAX", "USE", "REJECTED", "LIMIT"])
@@ -174,25 +175,26 @@ enum LimitCommands {
     _ limit: Martletpb.Limit,
     _ invocation: Invocation
   ) async throws -> Martletpb.SetLimitResponse {
-    try await call(
-      "Limits/SetLimit",
-      Martletpb.SetLimitRequest(limit: limit),
-      isRead: false,
-      invocation
-    )
+    try await withLimits(invocation) { connection in
+      if try await connection.needsUpgrade(for: limit) {
+        throw Failure(
+          .error,
+          "limits of roles, read-rate, write-rate and leases require feature level 9; finish the upgrade to Martlet 0.8.0",
+          detail: "`martletctl status` shows which members must be upgraded"
+        )
+      }
+      return try await connection.call("Limits/SetLimit", Martletpb.SetLimitRequest(limit: limit))
+    }
   }
 
-  private static func call<Response: Message>(
-    _ method: StaticString,
-    _ request: some Message,
-    isRead: Bool,
-    _ invocation: Invocation
-  ) async throws -> Response {
+  private static func withLimits<Value>(
+    _ invocation: Invocation,
+    _ body: (Connection) async throws -> Value
+  ) async throws -> Value {
     try await invocation.withConnection { connection in
-      do throws(ClientError) {
-        return try await connection.call(method, request, isRead: isRead)
-      } catch {
-        guard error.isUnimplemented else { throw error }
+      do {
+        return try await body(connection)
+      } catch let error as ClientError where error.isUnimplemented {
         throw Failure(.error, "this server has no limits; they require Martlet")
       }
     }
