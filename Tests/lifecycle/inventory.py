@@ -25,7 +25,6 @@ OMITTED = {
         martletutl hashkv, martletutl log, martletutl db stats, martletutl db keys,
         martletutl db metadata, martletutl key generate, martletutl completion,
         martletutl version, martletutl migrate rehearse, options, downgrade validate""",
-    "changes only a certificate's record, which the simulator covers": "certificate renew",
     "changes only the version that etcd's clients see": "downgrade enable, downgrade cancel",
     "returns to etcd, which the tests of the switch cover": """
         martletutl migrate revert, martletutl migrate to-etcd check, martletutl migrate to-etcd save,

@@ -30,6 +30,7 @@ class Certificate(NamedTuple):
     identity: Identity
     # A restore to an earlier revision may undo the granting or the withdrawal of its permissions.
     revision: int = 0
+    is_renewable: bool = False
 
 
 class World(abc.ABC):

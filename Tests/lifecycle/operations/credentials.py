@@ -14,7 +14,8 @@ from lifecycle.world import Certificate, World
 def _certify(world: Fleet, user: str) -> None:
     path = world.site.vault / f"{user}.yaml"
     world.ctl(f"user certificate {user} --output-config {path} --force")
-    world.valid.append(Certificate(user, ConfigFile.read(path).identity, world.ledger.write()))
+    world.valid.append(Certificate(user, ConfigFile.read(path).identity, world.ledger.write(),
+                                   is_renewable=not world.shape.is_old))
 
 
 def _add_user(world: Fleet, is_administrator: bool) -> str:
@@ -36,15 +37,30 @@ def issue(world: Fleet, rng: Random) -> None:
     _add_user(world, rng.random() < 0.5)
 
 
+@Operation("certificate renew", when=lambda s: s.is_managed, before_upgrade=False)
+def renew(world: Fleet, rng: Random) -> None:
+    """The predecessor stays valid."""
+    if not any(each.is_renewable for each in world.valid):
+        _add_user(world, is_administrator=False)
+    certificate = rng.choice([each for each in world.valid if each.is_renewable])
+    path = world.site.vault / f"{certificate.user}.yaml"
+    previous, url = ConfigFile.read(path).identity, world.url(rng.choice(world.running))
+    world.ctl(f"--config {path} --endpoints {url} certificate renew --force")
+    successor = ConfigFile.read(path).identity
+    require(successor != previous, Belief.GUIDE, "the renewal has not replaced the certificate")
+    world.valid.append(certificate._replace(identity=successor))
+
+
 @Operation("certificate revoke", when=lambda s: s.is_managed)
 def revoke(world: Fleet, rng: Random) -> None:
+    """A user's valid certificates are one original and its successors."""
     if not world.valid:
         _add_user(world, is_administrator=True)
-    certificate = world.valid.pop(rng.randrange(len(world.valid)))
-    user = certificate.user
+    user = rng.choice(world.valid).user
     selector = rng.choice([f"--user {user}", f"--file {world.site.vault}/{user}.yaml"])
     world.ctl(f"certificate revoke {selector} --yes", done="already")
-    world.revoked.append(certificate._replace(revision=0))
+    world.revoked += [each._replace(revision=0) for each in world.valid if each.user == user]
+    world.valid = [each for each in world.valid if each.user != user]
 
 
 @Operation("user delete, user revoke-role, role delete, role revoke-permission",
@@ -94,7 +110,8 @@ def retire_authorities(world: World, rng: Random) -> None:
     for certificate in world.retiring:
         if certificate in world.valid and isinstance(world, Fleet):
             world.valid.remove(certificate)
-            _certify(world, certificate.user)
+            if not any(each.user == certificate.user for each in world.valid):
+                _certify(world, certificate.user)
     world.ctl("authority retire --yes", done="no rotation|no old|nothing to retire")
     world.revoked += [each._replace(revision=0) for each in world.retiring]
 
