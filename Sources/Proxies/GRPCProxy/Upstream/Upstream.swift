@@ -23,7 +23,7 @@ final class Upstream: @unchecked Sendable {
 
   private enum State {
     case idle
-    case connecting([UpstreamCall], ServerSearch)
+    case connecting(ServerSearch)
     case ready(UpstreamLink)
     case closed
   }
@@ -43,6 +43,8 @@ final class Upstream: @unchecked Sendable {
   /// The index of the endpoint that is in use, or that is tried next.
   private var index = 0
   private var state = State.idle
+  /// The calls that wait for a connection. Empty unless the state is `connecting`.
+  private var waiting: [UpstreamCall] = []
   /// The endpoints whose last connection attempt failed. Only the first failure in a row is logged.
   private var refusing: Set<RPCAddress> = []
   /// Called after all messages from one read of the connection have been delivered.
@@ -97,8 +99,8 @@ final class Upstream: @unchecked Sendable {
       link.start(call)
     case .idle, .ready:
       search(for: call)
-    case .connecting(let waiting, let search):
-      state = .connecting(waiting + [call], search)
+    case .connecting:
+      waiting.append(call)
     case .closed:
       call.finish(CallEnd(.unavailable("the proxy is stopping"), mayHaveBeenProcessed: false))
     }
@@ -107,7 +109,8 @@ final class Upstream: @unchecked Sendable {
   /// Connects to a server for this call. The endpoint at `index` is tried first.
   private func search(for call: UpstreamCall) {
     let search = makeSearch(ServerSearch.Events(refused: refused, found: found, failed: failed))
-    state = .connecting([call], search)
+    state = .connecting(search)
+    waiting = [call]
     search.tryNextEndpoint()
   }
 
@@ -143,7 +146,7 @@ final class Upstream: @unchecked Sendable {
       "leaving a member that does not respond or has no leader",
       metadata: ["endpoint": "\(endpoints[index].address)", "next": "\(endpoint.address)"]
     )
-    use(link, at: endpoint, for: [])
+    use(link, at: endpoint)
     old.connection?.closeNow()
   }
 
@@ -157,30 +160,29 @@ final class Upstream: @unchecked Sendable {
   }
 
   private func found(_ endpoint: UpstreamEndpoint, _ link: UpstreamLink) {
-    guard case .connecting(let waiting, _) = state else { return }
-    use(link, at: endpoint, for: waiting)
+    guard case .connecting = state else { return }
+    use(link, at: endpoint)
   }
 
-  private func use(_ link: UpstreamLink, at endpoint: UpstreamEndpoint, for waiting: [UpstreamCall])
-  {
+  private func use(_ link: UpstreamLink, at endpoint: UpstreamEndpoint) {
     refusing.remove(endpoint.address)
     state = .ready(link)
     UpstreamMonitor(link, of: self).scheduleCheck()
     let found = endpoints.firstIndex { $0.address == endpoint.address }
     if let found { index = found }
-    for call in waiting where call.sink != nil { link.start(call) }
+    for call in exchange(&waiting, with: []) where call.sink != nil { link.start(call) }
     // The endpoint may have been removed from the list while it was being connected to.
     if found == nil { useNextEndpoint() }
   }
 
   private func failed(_ endpoint: UpstreamEndpoint, _ reason: String) {
-    guard case .connecting(let waiting, _) = state else { return }
+    guard case .connecting = state else { return }
     state = .idle
     let end = CallEnd(
       .unavailable("connecting to \(endpoint.address) failed: \(reason)"),
       mayHaveBeenProcessed: false
     )
-    for call in waiting { call.finish(end) }
+    for call in exchange(&waiting, with: []) { call.finish(end) }
     turnEnded()
   }
 
@@ -241,10 +243,10 @@ final class Upstream: @unchecked Sendable {
     let old = state
     state = .closed
     switch old {
-    case .connecting(let waiting, let search):
+    case .connecting(let search):
       search.cancel()
       let end = CallEnd(.unavailable("the proxy is stopping"), mayHaveBeenProcessed: false)
-      for call in waiting { call.finish(end) }
+      for call in exchange(&waiting, with: []) { call.finish(end) }
     case .ready(let link): link.connection?.closeNow()
     case .idle, .closed: break
     }

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletRPC
 import NIOCore
 
@@ -11,7 +12,7 @@ final class UpstreamLink: ClientCallDelegate, @unchecked Sendable {
   private var calls: [Int: UpstreamCall] = [:]
   private var nextToken = 0
   /// Calls that wait because the server limits the number of streams, in the order of their start.
-  private var waiting: [UpstreamCall] = []
+  private var waiting: ArraySlice<UpstreamCall> = []
   private var isServing = false
 
   init(upstream: Upstream) {
@@ -32,14 +33,12 @@ final class UpstreamLink: ClientCallDelegate, @unchecked Sendable {
     guard !isServing else { return }
     isServing = true
     defer { isServing = false }
-    let queue = waiting
-    waiting = []
-    var served = 0
-    for call in queue {
-      guard call.sink == nil || begin(call) else { break }
-      served += 1
-    }
-    waiting = queue[served...] + waiting
+    var queue: ArraySlice<UpstreamCall> = exchange(&waiting, with: [])
+    while let call = queue.first, call.sink == nil || begin(call) { queue.removeFirst() }
+    // A slice retains the elements that it has dropped.
+    if queue.startIndex > queue.count { queue = ArraySlice(queue.filter { $0.sink != nil }) }
+    queue += waiting
+    waiting = queue
     if !isAvailable { moveWaiting() }
   }
 

@@ -41,7 +41,11 @@ final class ClientWatch {
   /// Whether its last events left the call unwritable.
   var hasFilledStream = false
   /// The upstream watch that provides the events. Nil while the watch is queued or the client is slow.
-  weak var source: UpstreamWatch?
+  weak var source: UpstreamWatch? { didSet { updateFollowing() } }
+  /// Whether the server has created `source`.
+  private var isFollowing: Bool = false
+  /// Its place in the `ClientWatchList` that has it.
+  var slot: Int = 0
 
   init(
     _ stream: ClientWatchStream,
@@ -55,6 +59,13 @@ final class ClientWatch {
     wantsProgress = request.progressNotify
     next = EventPosition(revision: max(request.startRevision, 0))
   }
+
+  /// Call it when the source's `isCreated` has changed.
+  func updateFollowing() {
+    guard isFollowing != (source?.isCreated == true) else { return }
+    isFollowing.toggle()
+    stream.followingCount += isFollowing ? 1 : -1
+  }
 }
 
 /// The watches of one Watch call. Confined to the event loop.
@@ -65,7 +76,11 @@ final class ClientWatchStream {
   private var nextID: Int64 = 0
   /// Watches that are suspended because the client is slow. They continue later from their
   /// position.
-  private var behind: [ClientWatch] = []
+  private var behind = ClientWatchList()
+  /// The number of watches whose source the server has created.
+  fileprivate var followingCount: Int = 0
+  /// No watch has a later start revision.
+  private var latestStart: Int64 = 0
   /// Whether a progress request waits for `isFollowing`.
   var awaitsProgress = false
 
@@ -75,7 +90,13 @@ final class ClientWatchStream {
   }
 
   /// Whether each watch gets its events from a watch that the server has created. Only then does the server's progress apply.
-  var isFollowing: Bool { watchers.values.allSatisfy { $0.source?.isCreated == true } }
+  var isFollowing: Bool { followingCount == watchers.count }
+
+  /// Whether no watch starts after `revision`.
+  func hasStarted(by revision: Int64) -> Bool {
+    if latestStart > revision { latestStart = watchers.values.lazy.map(\.start).max() ?? 0 }
+    return latestStart <= revision
+  }
 
   /// Call it when `isFollowing` may have become true.
   func repeatProgressRequest() {
@@ -97,6 +118,7 @@ final class ClientWatchStream {
     }
     let watcher = ClientWatch(self, id: id, request)
     watchers[id] = watcher
+    latestStart = max(latestStart, watcher.start)
     group.counters.watchBytes += watcher.form.watchBytes
     group.attach(watcher)
   }
@@ -125,7 +147,7 @@ final class ClientWatchStream {
     if watchers.removeValue(forKey: watcher.id) != nil {
       group.counters.watchBytes -= watcher.form.watchBytes
     }
-    behind.removeAll { $0 === watcher }
+    behind.remove(watcher)
     group.detach(watcher)
   }
 
@@ -144,9 +166,7 @@ final class ClientWatchStream {
   }
 
   private func catchUp() {
-    let watchers = behind
-    behind = []
-    for watcher in watchers { group.attach(watcher) }
+    for watcher in behind.takeAll() { group.attach(watcher) }
     repeatProgressRequest()
   }
 }

@@ -9,11 +9,13 @@ final class UpstreamWatch {
   /// start revision, where 0 means "from the next change on".
   var next: EventPosition
   /// Whether the server has confirmed the watch on the current stream.
-  var isCreated = false
+  var isCreated = false {
+    didSet { for watcher in watchers { watcher.updateFollowing() } }
+  }
   /// The fragments of a response that its clients take only as a whole, and their encoded size.
   var gathered: (events: [Mvccpb.Event], bytes: Int) = ([], 0)
   /// The clients' watches, in the order in which they were added.
-  private(set) var watchers: [ClientWatch] = []
+  private(set) var watchers = ClientWatchList()
 
   init(id: Int64, form: WatchForm, startRevision: Int64) {
     self.id = id
@@ -28,13 +30,12 @@ final class UpstreamWatch {
 
   func remove(_ watcher: ClientWatch) {
     watcher.source = nil
-    watchers.removeAll { $0 === watcher }
+    watchers.remove(watcher)
   }
 
   /// Removes all clients' watches and returns them.
   func takeWatchers() -> [ClientWatch] {
-    defer { watchers = [] }
-    return watchers
+    watchers.takeAll()
   }
 
   var request: Etcdserverpb.WatchCreateRequest {

@@ -46,9 +46,7 @@ extension WatchGroup {
 
   /// The server has created a watch. It confirms watches in the order of the requests.
   private func created(_ response: Etcdserverpb.WatchResponse) {
-    guard !creating.isEmpty else { return }
-    let id = creating.removeFirst()
-    guard let watch = watches[id] else { return }
+    guard let id = creating.popFirst(), let watch = watches[id] else { return }
     if response.canceled { return canceled(watch, response) }
     watch.isCreated = true
     let revision = response.header?.revision ?? 0

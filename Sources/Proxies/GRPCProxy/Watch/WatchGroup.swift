@@ -24,14 +24,14 @@ final class WatchGroup {
   /// For each form, the watch that others join.
   var current: [WatchForm: UpstreamWatch] = [:]
   /// The IDs of the watches that were requested and not yet confirmed, in the order of the requests.
-  var creating: [Int64] = []
+  var creating: ArraySlice<Int64> = []
   /// For each form, the last watch that was requested and not yet confirmed. A new watch with the same
   /// start revision joins it.
   private var beginning: [WatchForm: UpstreamWatch] = [:]
   /// Watches without a start revision that came while another one of their form was being created. They
   /// cannot join it, because it may begin before a change that their clients know to be done already.
   /// So they are requested together once the other one is confirmed.
-  private var queued: [WatchForm: [ClientWatch]] = [:]
+  private var queued: [WatchForm: ClientWatchList] = [:]
   /// The clients' streams that wait for the response to a progress request.
   private var progressWaiters: Set<ObjectIdentifier> = []
   private var nextID: Int64 = 1
@@ -95,14 +95,14 @@ final class WatchGroup {
       return
     }
     if let watch = beginning[watcher.form], watch.next.revision == start {
-      if start > 0 { watch.add(watcher) } else { queued[watcher.form, default: []].append(watcher) }
+      if start > 0 { watch.add(watcher) } else { queued[watcher.form, default: ClientWatchList()].append(watcher) }
       return
     }
     begin([watcher], watcher.form, start)
   }
 
   /// Requests a watch from the server for these clients' watches.
-  func begin(_ watchers: [ClientWatch], _ form: WatchForm, _ start: Int64) {
+  func begin(_ watchers: some Sequence<ClientWatch>, _ form: WatchForm, _ start: Int64) {
     let watch = UpstreamWatch(id: nextID, form: form, startRevision: start)
     nextID += 1
     watches[watch.id] = watch
@@ -121,7 +121,7 @@ final class WatchGroup {
   /// Removes a client's watch from its source. The source is cancelled when it has no other watches.
   func detach(_ watcher: ClientWatch) {
     guard let watch = watcher.source else {
-      queued[watcher.form]?.removeAll { $0 === watcher }
+      queued[watcher.form]?.remove(watcher)
       if queued[watcher.form]?.isEmpty == true { queued[watcher.form] = nil }
       return
     }
@@ -166,9 +166,7 @@ final class WatchGroup {
     for id in waiters {
       guard let client = streams[id] else { continue }
       // As at a server, no progress is reported before the start of a watch.
-      if client.isFollowing,
-        client.watchers.values.allSatisfy({ $0.start <= header?.revision ?? 0 })
-      {
+      if client.isFollowing, client.hasStarted(by: header?.revision ?? 0) {
         client.send(Etcdserverpb.WatchResponse(header: header, watchID: -1))
       } else {
         client.awaitsProgress = true
