@@ -128,6 +128,39 @@ struct BoundedWorkTests {
     #expect(cut.kvs == Array(whole.kvs.prefix(limit)) && cut.more && cut.count == 3500)
   }
 
+  /// As the contenders for a lock ask for it. At the past revision, some keys have changed since, and some were deleted.
+  @Test(arguments: [Pb.RangeRequest.SortTarget.mod, .create, .version])
+  func theFirstPairIsThatOfTheWholeRange(target: Pb.RangeRequest.SortTarget) throws {
+    let count: Int = 2000
+    let harness = try StoreHarness()
+    for step in 0..<count + 50 {
+      _ = try harness.put(Pb.PutRequest(key: Self.key(step * 7919 % count)))
+    }
+    let past: Int64 = harness.store.currentRevision.rawValue
+    for step in 0..<50 {
+      _ = try harness.delete(Pb.DeleteRangeRequest(key: Self.key(step * 2 * 7919 % count)))
+      _ = try harness.put(Pb.PutRequest(key: Self.key(step * 41 * 7919 % count)))
+    }
+    var request = Self.all
+    request.sortTarget = target
+    for order in [Pb.RangeRequest.SortOrder.ascend, .descend] {
+      for revision in [0, past] {
+        for maxCreateRevision in [0, 1, 2, 3, 1500] as [Int64] {
+          request.sortOrder = order
+          request.revision = revision
+          request.maxCreateRevision = maxCreateRevision
+          request.limit = 0
+          var expected: Pb.RangeResponse = try harness.range(request)
+          expected.more = expected.kvs.count > 1
+          expected.kvs = Array(expected.kvs.prefix(1))
+          request.limit = 1
+          #expect(try harness.range(request) == expected, "\(request)")
+          #expect(try harness.pieces(request, bytesMax: 1 << 16) == expected, "\(request)")
+        }
+      }
+    }
+  }
+
   @Test func sortedRangesShareABudget() throws {
     let harness = try store(of: 3000)
     harness.store.gatherBudget = GatherBudget(bytesMax: 50_000, uncountedBytesMax: 40_000)

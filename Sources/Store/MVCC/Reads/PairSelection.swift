@@ -31,6 +31,12 @@ struct PairSelection {
     (min, max == 0 ? .max : max)
   }
 
+  /// Whether it yields only the first of all pairs, in the order of their create revisions, mod revisions or versions.
+  var wantsFirstByNumber: Bool {
+    limit == 1 && candidatesMax == .max
+      && (sortTarget == .create || sortTarget == .mod || sortTarget == .version)
+  }
+
   /// Whether the filters let a pair through, as far as the index can tell.
   func admits(_ key: ResolvedKey) -> Bool {
     guard key.main >= modBounds.min, key.main <= modBounds.max else { return false }

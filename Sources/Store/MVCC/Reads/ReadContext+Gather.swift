@@ -61,6 +61,7 @@ extension ReadContext {
     _ span: KeySpan,
     at wanted: Int64
   ) throws(StoreError) -> GatheredRange {
+    if selection.wantsFirstByNumber { return try gatherFirst(selection, span, at: wanted) }
     var range = GatheredRange()
     if !isApply { range.hold = GatherBudget.Hold(in: store.gatherBudget) }
     let excessMax: Int = max(selection.limit / 2, StoreReader.chunkKeysMax)
@@ -104,7 +105,7 @@ extension ReadContext {
   }
 
   /// Adds the pairs of the reader's chunk that the filters admit. Only those that have changed since are read.
-  private func addChunk(
+  func addChunk(
     from position: Int,
     by selection: PairSelection,
     to range: inout GatheredRange
@@ -133,7 +134,7 @@ extension ReadContext {
     }
   }
 
-  private func sortAndCut(
+  func sortAndCut(
     _ range: inout GatheredRange,
     by selection: PairSelection
   ) throws(StoreError) {
