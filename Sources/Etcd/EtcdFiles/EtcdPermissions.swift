@@ -73,7 +73,8 @@ struct EtcdPermissions {
 
   private func permits(keysOf lease: Int64) -> Bool {
     if lease == 0 || (isAdministrator && trustsAdministrator) { return true }
-    return leases.forEachKey(of: LeaseID(lease)) { covers(writing, $0) }
+    if isCurrent && isAdministrator { return true }
+    return leases.allKeys(of: LeaseID(lease), areIn: isCurrent ? writing : KeyRanges())
   }
 
   private func permits(_ put: Etcdserverpb.PutRequest.View) -> Bool {

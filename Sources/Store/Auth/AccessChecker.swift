@@ -9,10 +9,21 @@ package struct AccessChecker {
     self.state = state
   }
 
-  /// Replaces the state.
-  package mutating func update(_ new: AuthState) {
-    if new.revision != state.revision { cache.removeAll() }
+  /// Replaces the state with any other one. Returns whether permissions that it has returned may no longer hold: such a user or one
+  /// of its roles has changed, or authentication was enabled or disabled. A user is reported once, until it is asked for again.
+  @discardableResult
+  package mutating func update(_ new: AuthState) -> Bool {
+    let old: AuthState = state
     state = new
+    guard new.isEnabled == old.isEnabled, new.disableRevision == old.disableRevision else {
+      cache.removeAll()
+      return true
+    }
+    let countBefore: Int = cache.count
+    if countBefore > 0 {
+      for name in old.users(affectedBy: new) { cache[name] = nil }
+    }
+    return cache.count < countBefore
   }
 
   /// The permissions of a caller. Throws `.userEmpty` for a caller without a name, `.oldRevision` when

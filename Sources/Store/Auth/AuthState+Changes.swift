@@ -13,7 +13,7 @@ extension AuthState {
     hasNoPassword: Bool
   ) throws(AuthError) {
     if name.isEmpty { throw .userEmpty }
-    let place = place(of: name, in: users, \.name)
+    let place = place(ofUser: name)
     if place.found != nil { throw .userAlreadyExists }
     revision += 1
     let user = AuthUser(
@@ -24,12 +24,15 @@ extension AuthState {
       credentialRevision: revision
     )
     users.insert(user, at: place.insertion)
+    memoryBytes += Self.entryBytes(name, user.passwordHash)
   }
 
   package mutating func deleteUser(_ name: AuthName) throws(AuthError) {
     if isEnabled && name == Self.root { throw .invalidManagement }
     let index = try userIndex(name)
-    users.remove(at: index)
+    let user: AuthUser = users.remove(at: index)
+    for role in user.roles { forget(RoleGrant(role: role, user: name)) }
+    memoryBytes -= Self.entryBytes(name, user.passwordHash)
     revision += 1
   }
 
@@ -40,7 +43,10 @@ extension AuthState {
   ) throws(AuthError) {
     let index = try userIndex(name)
     revision += 1
-    if !users[index].hasNoPassword { users[index].passwordHash = passwordHash }
+    if !users[index].hasNoPassword {
+      memoryBytes += passwordHash.count - users[index].passwordHash.count
+      users[index].passwordHash = passwordHash
+    }
     users[index].credentialRevision = revision
   }
 
@@ -48,18 +54,32 @@ extension AuthState {
   package mutating func grantRole(_ role: AuthName, to name: AuthName) throws(AuthError) {
     let index = try userIndex(name)
     if role != Self.root { _ = try roleIndex(role) }
-    guard !users[index].roles.contains(role) else { return }
-    users[index].roles.append(role)
-    users[index].roles.sort { $0.lexicographicallyPrecedes($1) }
+    let place = users[index].place(ofRole: role)
+    guard place.found == nil else { return }
+    users[index].roles.insert(role, at: place.insertion)
+    let grant = RoleGrant(role: role, user: users[index].name)
+    grants.insert(grant, at: grants.countLeading { $0 < grant })
+    memoryBytes += Self.entryBytes(role)
     revision += 1
   }
 
   package mutating func revokeRole(_ role: AuthName, from name: AuthName) throws(AuthError) {
     if isEnabled && name == Self.root && role == Self.root { throw .invalidManagement }
-    let index = try userIndex(name)
-    guard let held = users[index].roles.firstIndex(of: role) else { throw .roleNotGranted }
-    users[index].roles.remove(at: held)
+    try take(role, from: name)
     revision += 1
+  }
+
+  private mutating func take(_ role: AuthName, from name: AuthName) throws(AuthError) {
+    let index = try userIndex(name)
+    guard let held = users[index].place(ofRole: role).found else { throw .roleNotGranted }
+    users[index].roles.remove(at: held)
+    forget(RoleGrant(role: role, user: name))
+  }
+
+  private mutating func forget(_ grant: RoleGrant) {
+    let removed: RoleGrant = grants.remove(at: grants.countLeading { $0 < grant })
+    precondition(removed == grant, "a user's role is not in the index")
+    memoryBytes -= Self.entryBytes(grant.role)
   }
 
   /// Sets the revisions that are not known of an etcd's data to the present one, so that they are equal on all
@@ -73,9 +93,10 @@ extension AuthState {
 
   package mutating func addRole(_ name: AuthName) throws(AuthError) {
     if name.isEmpty { throw .roleEmpty }
-    let place = place(of: name, in: roles, \.name)
+    let place = place(ofRole: name)
     if place.found != nil { throw .roleAlreadyExists }
     roles.insert(AuthRole(name: name, permissions: []), at: place.insertion)
+    memoryBytes += Self.entryBytes(name)
     revision += 1
   }
 
@@ -83,8 +104,8 @@ extension AuthState {
   package mutating func deleteRole(_ name: AuthName) throws(AuthError) {
     if isEnabled && name == Self.root { throw .invalidManagement }
     let index = try roleIndex(name)
-    roles.remove(at: index)
-    for user in users.indices { users[user].roles.removeAll { $0 == name } }
+    memoryBytes -= roles.remove(at: index).memoryBytes
+    for user in users(withRole: name) { try take(name, from: user) }
     revision += 1
   }
 
@@ -92,9 +113,8 @@ extension AuthState {
   package mutating func grant(_ permission: Permission, to name: AuthName) throws(AuthError) {
     guard permission.isValid else { throw .invalidManagement }
     let index = try roleIndex(name)
-    let same = roles[index].permissions.firstIndex {
-      $0.key == permission.key && $0.rangeEnd == permission.rangeEnd
-    }
+    let same: Int? = roles[index].indices(ofKey: permission.key, rangeEnd: permission.rangeEnd)
+      .first
     put(permission, inRole: index, updating: same)
   }
 
@@ -103,9 +123,9 @@ extension AuthState {
     if let place {
       roles[index].permissions[place].kind = permission.kind
     } else {
-      let held = roles[index].permissions
-      let later = held.firstIndex { permission.key.lexicographicallyPrecedes($0.key) }
-      roles[index].permissions.insert(permission, at: later ?? held.endIndex)
+      let end: Int = roles[index].indices(ofKey: permission.key).upperBound
+      roles[index].permissions.insert(permission, at: end)
+      memoryBytes += Self.entryBytes(permission.key, permission.rangeEnd)
     }
     revision += 1
   }
@@ -118,19 +138,25 @@ extension AuthState {
     from name: AuthName
   ) throws(AuthError) {
     let index = try roleIndex(name)
-    let held = roles[index].permissions.firstIndex { $0.key == key && $0.rangeEnd == rangeEnd }
+    let held: Int? = roles[index].indices(ofKey: key, rangeEnd: rangeEnd).first
     guard let held else { throw .permissionNotGranted }
-    roles[index].permissions.remove(at: held)
+    removePermission(at: held, inRole: index)
     revision += 1
+  }
+
+  private mutating func removePermission(at place: Int, inRole index: Int) {
+    let removed: Permission = roles[index].permissions.remove(at: place)
+    memoryBytes -= Self.entryBytes(removed.key, removed.rangeEnd)
   }
 
   /// Grants a permission as etcd does, for entries of its log: the range is not checked, and only the first permission
   /// with the same key is considered for an update, so that a role can get duplicates.
   package mutating func grantAsEtcd(_ permission: Permission, to name: AuthName) throws(AuthError) {
     let index = try roleIndex(name)
-    let held = roles[index].permissions
-    let first = held.firstIndex { $0.key == permission.key }
-    let same = first.flatMap { held[$0].rangeEnd == permission.rangeEnd ? $0 : nil }
+    let first: Int? = roles[index].indices(ofKey: permission.key).first
+    let same: Int? = first.flatMap {
+      roles[index].permissions[$0].rangeEnd == permission.rangeEnd ? $0 : nil
+    }
     put(permission, inRole: index, updating: same)
   }
 
@@ -142,16 +168,18 @@ extension AuthState {
   ) throws(AuthError) {
     try revoke(key: key, rangeEnd: rangeEnd, from: name)
     let index = try roleIndex(name)
-    roles[index].permissions.removeAll { $0.key == key && $0.rangeEnd == rangeEnd }
+    for place in roles[index].indices(ofKey: key, rangeEnd: rangeEnd).reversed() {
+      removePermission(at: place, inRole: index)
+    }
   }
 
   private func userIndex(_ name: AuthName) throws(AuthError) -> Int {
-    guard let index = place(of: name, in: users, \.name).found else { throw .userNotFound }
+    guard let index = place(ofUser: name).found else { throw .userNotFound }
     return index
   }
 
   private func roleIndex(_ name: AuthName) throws(AuthError) -> Int {
-    guard let index = place(of: name, in: roles, \.name).found else { throw .roleNotFound }
+    guard let index = place(ofRole: name).found else { throw .roleNotFound }
     return index
   }
 }

@@ -21,18 +21,32 @@ extension AuthState {
     let table = try bytes.withUnsafeBufferPointer { bytes throws(DecodeError) in
       Martletpb.AuthTable(try .init(decoding: UnsafeRawBufferPointer(bytes), in: arena))
     }
-    self.init()
-    isEnabled = table.isEnabled
-    revision = table.revision
-    disableRevision = table.disableRevision
+    var users: [AuthUser] = []
     for stored in table.users {
       guard let user = stored.user else { throw .malformed }
       users.append(AuthUser(user, credentialRevision: stored.credentialRevision))
     }
-    for role in table.roles { roles.append(try AuthRole(role)) }
-    guard Self.isSorted(users.map(\.name)), Self.isSorted(roles.map(\.name)), revision > 0 else {
+    guard table.revision > 0 else { throw .malformed }
+    try self.init(users: users, roles: table.roles.map(AuthRole.init))
+    isEnabled = table.isEnabled
+    revision = table.revision
+    disableRevision = table.disableRevision
+  }
+
+  /// Throws `malformed` unless both lists are sorted by name.
+  init(users: [AuthUser], roles: [AuthRole]) throws(DecodeError) {
+    guard Self.isSorted(users.map(\.name)), Self.isSorted(roles.map(\.name)) else {
       throw .malformed
     }
+    self.init()
+    self.users = ChunkedArray(users)
+    self.roles = ChunkedArray(roles)
+    grants = ChunkedArray(
+      users.flatMap { user in user.roles.map { RoleGrant(role: $0, user: user.name) } }.sorted()
+    )
+    for user in users { memoryBytes += Self.entryBytes(user.name, user.passwordHash) }
+    for grant in grants { memoryBytes += Self.entryBytes(grant.role) }
+    for role in roles { memoryBytes += role.memoryBytes }
   }
 
   static func isSorted(_ names: [AuthName]) -> Bool {
@@ -63,7 +77,7 @@ extension AuthUser {
     name = message.name
     passwordHash = message.password
     hasNoPassword = message.options?.noPassword ?? false
-    roles = message.roles.map { AuthName($0.utf8) }
+    roles = Set(message.roles.map { AuthName($0.utf8) }).sorted { $0.lexicographicallyPrecedes($1) }
     self.credentialRevision = credentialRevision
   }
 }
@@ -71,13 +85,15 @@ extension AuthUser {
 extension AuthRole {
   init(_ message: Authpb.Role) throws(DecodeError) {
     name = message.name
-    permissions = []
+    var listed: [Permission] = []
     for permission in message.keyPermission {
       do throws(AuthError) {
-        permissions.append(try Permission(permission))
+        listed.append(try Permission(permission))
       } catch {
         throw .malformed
       }
     }
+    // The sort is stable, so it changes nothing in a role that etcd or a member has written.
+    permissions = ChunkedArray(listed.sorted { $0.key.lexicographicallyPrecedes($1.key) })
   }
 }

@@ -11,17 +11,14 @@ extension AuthState {
     isEnabled: Bool,
     revision: UInt64
   ) throws(DecodeError) {
-    self.init()
+    let revision: UInt64 = max(revision, Self.firstRevision)
+    try self.init(
+      users: users.map { AuthUser($0, credentialRevision: revision) }
+        .sorted { $0.name.lexicographicallyPrecedes($1.name) },
+      roles: roles.map(AuthRole.init).sorted { $0.name.lexicographicallyPrecedes($1.name) }
+    )
     self.isEnabled = isEnabled
-    self.revision = max(revision, Self.firstRevision)
-    for message in users {
-      var user = AuthUser(message, credentialRevision: self.revision)
-      user.roles = Set(user.roles).sorted { $0.lexicographicallyPrecedes($1) }
-      self.users.append(user)
-    }
-    for role in roles { self.roles.append(try AuthRole(role)) }
-    self.users.sort { $0.name.lexicographicallyPrecedes($1.name) }
-    self.roles.sort { $0.name.lexicographicallyPrecedes($1.name) }
+    self.revision = revision
     // Decoding checks the state here, so that an import which could not be read at the first start
     // fails now.
     self = try AuthState(decoding: encoded())

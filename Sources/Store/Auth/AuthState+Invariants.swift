@@ -7,7 +7,7 @@ extension AuthState {
     if isEnabled, user(Self.root)?.isRoot != true {
       return "authentication is enabled without root"
     }
-    let checked: ArraySlice<AuthUser> = users.prefix(Self.checkedCountMax)
+    let checked: Slice<ChunkedArray<AuthUser>> = users.prefix(Self.checkedCountMax)
     if disableRevision > revision || checked.contains(where: { $0.credentialRevision > revision }) {
       return "tokens depend on a later auth revision than \(revision)"
     }

@@ -6,6 +6,7 @@ package struct AuthState: Sendable, Equatable {
   /// The user and the role that may do everything.
   package static let root = AuthName("root".utf8)
   package static let firstRevision: UInt64 = 1
+  private static let entryOverheadBytes: Int = 64
 
   package internal(set) var isEnabled = false
   /// Grows with each change of users and roles, and when authentication is turned off. Turning
@@ -13,17 +14,27 @@ package struct AuthState: Sendable, Equatable {
   package internal(set) var revision = Self.firstRevision
   /// The revision at which authentication was last turned off: earlier tokens are invalid.
   package internal(set) var disableRevision: UInt64 = 0
-  package internal(set) var users: [AuthUser] = []
-  package internal(set) var roles: [AuthRole] = []
+  package internal(set) var users: ChunkedArray<AuthUser> = []
+  package internal(set) var roles: ChunkedArray<AuthRole> = []
+  /// The roles of all users, sorted: an index of `users`.
+  var grants: ChunkedArray<RoleGrant> = []
+  /// About how much memory the users, roles and permissions take.
+  package internal(set) var memoryBytes: Int = 0
 
   package init() {}
 
   package func user(_ name: AuthName) -> AuthUser? {
-    place(of: name, in: users, \.name).found.map { users[$0] }
+    place(ofUser: name).found.map { users[$0] }
   }
 
   package func role(_ name: AuthName) -> AuthRole? {
-    place(of: name, in: roles, \.name).found.map { roles[$0] }
+    place(ofRole: name).found.map { roles[$0] }
+  }
+
+  /// The names of the users who have a role, sorted.
+  package func users(withRole role: AuthName) -> [AuthName] {
+    let start: Int = grants.countLeading { $0.role.lexicographicallyPrecedes(role) }
+    return grants[start...].prefix { $0.role == role }.map(\.user)
   }
 
   /// Whether a token is still valid that was given to `name` at the revision `givenAt`: the user
@@ -50,23 +61,20 @@ package struct AuthState: Sendable, Equatable {
     disableRevision = revision
   }
 
-  /// The index of `name` in a sorted list, if it is there, and the index at which it belongs.
-  func place<Element>(
-    of name: AuthName,
-    in list: [Element],
-    _ key: KeyPath<Element, AuthName>
-  ) -> (found: Int?, insertion: Int) {
-    var low = 0
-    var high = list.count
-    while low < high {
-      let middle = (low + high) / 2
-      if list[middle][keyPath: key].lexicographicallyPrecedes(name) {
-        low = middle + 1
-      } else {
-        high = middle
-      }
-    }
-    let isThere = low < list.count && list[low][keyPath: key] == name
-    return (isThere ? low : nil, low)
+  /// The index of a user, if it exists, and the index at which it belongs.
+  func place(ofUser name: AuthName) -> (found: Int?, insertion: Int) {
+    let index: Int = users.countLeading { $0.name.lexicographicallyPrecedes(name) }
+    return (index < users.count && users[index].name == name ? index : nil, index)
+  }
+
+  /// The index of a role, if it exists, and the index at which it belongs.
+  func place(ofRole name: AuthName) -> (found: Int?, insertion: Int) {
+    let index: Int = roles.countLeading { $0.name.lexicographicallyPrecedes(name) }
+    return (index < roles.count && roles[index].name == name ? index : nil, index)
+  }
+
+  /// The memory of a user, a role, a grant or a permission with these names, keys or hashes.
+  static func entryBytes(_ first: [UInt8], _ second: [UInt8] = []) -> Int {
+    entryOverheadBytes + first.count + second.count
   }
 }

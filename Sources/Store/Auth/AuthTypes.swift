@@ -38,14 +38,50 @@ package struct AuthUser: Sendable, Hashable {
   /// an earlier one are invalid.
   package internal(set) var credentialRevision: UInt64
 
-  package var isRoot: Bool { roles.contains(AuthState.root) }
+  package var isRoot: Bool { place(ofRole: AuthState.root).found != nil }
+
+  /// The index of a role in `roles`, if it is there, and the index at which it belongs.
+  func place(ofRole role: AuthName) -> (found: Int?, insertion: Int) {
+    let index: Int = roles.countLeading { $0.lexicographicallyPrecedes(role) }
+    return (index < roles.count && roles[index] == role ? index : nil, index)
+  }
 }
 
 /// A role, as log entries have defined it.
 package struct AuthRole: Sendable, Hashable {
   package internal(set) var name: AuthName
   /// Sorted by key; those of one key in the order in which they were granted.
-  package internal(set) var permissions: [Permission]
+  package internal(set) var permissions: ChunkedArray<Permission>
+
+  var memoryBytes: Int {
+    permissions.reduce(AuthState.entryBytes(name)) {
+      $0 + AuthState.entryBytes($1.key, $1.rangeEnd)
+    }
+  }
+
+  /// The indices of the permissions that begin at `key`.
+  func indices(ofKey key: [UInt8]) -> Range<Int> {
+    let start: Int = permissions.countLeading { $0.key.lexicographicallyPrecedes(key) }
+    let end: Int = permissions.countLeading { !key.lexicographicallyPrecedes($0.key) }
+    return start..<end
+  }
+
+  /// The indices of the permissions on exactly these keys. Only a role from etcd can have several.
+  package func indices(ofKey key: [UInt8], rangeEnd: [UInt8]) -> [Int] {
+    indices(ofKey: key).filter { permissions[$0].rangeEnd == rangeEnd }
+  }
+}
+
+/// That a user has a role. Ordered by role, and then by user.
+struct RoleGrant: Sendable, Comparable {
+  let role: AuthName
+  let user: AuthName
+
+  static func < (left: RoleGrant, right: RoleGrant) -> Bool {
+    left.role == right.role
+      ? left.user.lexicographicallyPrecedes(right.user)
+      : left.role.lexicographicallyPrecedes(right.role)
+  }
 }
 
 /// The user in whose name a request is made, and the auth revision at which the user was authenticated.

@@ -2,9 +2,9 @@
 /// range.
 package struct KeyRanges: Sendable, Equatable {
   /// `end` is not part of the range; nil means that the range has no end.
-  private struct Range: Sendable, Equatable {
+  package struct Range: Sendable, Equatable {
     var start: [UInt8]
-    var end: [UInt8]?
+    package fileprivate(set) var end: [UInt8]?
   }
 
   private var ranges: [Range] = []
@@ -15,13 +15,13 @@ package struct KeyRanges: Sendable, Equatable {
   package init(_ permissions: [Permission]) {
     let parts =
       permissions
-      .compactMap(Self.range)
+      .compactMap(Self.range(of:))
       .sorted { $0.start.lexicographicallyPrecedes($1.start) }
     for part in parts { append(part) }
   }
 
   /// The keys of a permission; nil when there are none.
-  private static func range(_ permission: Permission) -> Range? {
+  private static func range(of permission: Permission) -> Range? {
     let key = permission.key
     let end = permission.rangeEnd
     if end.isEmpty { return Range(start: key, end: key + [0]) }
@@ -43,22 +43,19 @@ package struct KeyRanges: Sendable, Equatable {
   /// requests: empty for `key` alone, `\0` for every key from it on. A range that ends before it starts
   /// has no keys, and counts as `key` alone.
   package func cover(_ key: UnsafeRawBufferPointer, _ rangeEnd: UnsafeRawBufferPointer) -> Bool {
-    guard let range = lastStarting(atOrBefore: key) else { return false }
+    guard let range = range(containing: key) else { return false }
     guard let end = range.end else { return true }
-    guard key.lexicographicallyPrecedes(end) else { return false }
     if rangeEnd.isEmpty { return true }
     if rangeEnd.count == 1, rangeEnd[0] == 0 { return false }
     return !end.lexicographicallyPrecedes(rangeEnd)
   }
 
-  private func lastStarting(atOrBefore key: UnsafeRawBufferPointer) -> Range? {
-    var low = 0
-    var high = ranges.count
-    while low < high {
-      let middle = (low + high) / 2
-      let isBefore = key.lexicographicallyPrecedes(ranges[middle].start)
-      if isBefore { high = middle } else { low = middle + 1 }
-    }
-    return low == 0 ? nil : ranges[low - 1]
+  /// The longest range of the set that has this key; nil if the key is not in the set.
+  package func range(containing key: UnsafeRawBufferPointer) -> Range? {
+    let count: Int = ranges.countLeading { !key.lexicographicallyPrecedes($0.start) }
+    guard count > 0 else { return nil }
+    let range: Range = ranges[count - 1]
+    if let end = range.end, !key.lexicographicallyPrecedes(end) { return nil }
+    return range
   }
 }

@@ -12,14 +12,14 @@ package struct UserAccess: Sendable {
   private let reading: KeyRanges
   private let writing: KeyRanges
 
-  /// Calls its second argument with each key attached to a lease until that returns false. Returns
-  /// whether it never did. A lease that does not exist has no keys.
-  package typealias LeaseKeys = (LeaseID, (UnsafeRawBufferPointer) -> Bool) -> Bool
+  /// Returns whether all keys that are attached to a lease are in the ranges. A lease that does not exist has no keys.
+  package typealias LeaseKeys = (LeaseID, KeyRanges) -> Bool
 
   init(_ user: AuthUser, in state: AuthState) {
     isRoot = user.isRoot
     roles = user.roles
-    let permissions = isRoot ? [] : user.roles.flatMap { state.role($0)?.permissions ?? [] }
+    let permissions: [Permission] =
+      isRoot ? [] : user.roles.compactMap { state.role($0) }.flatMap(\.permissions)
     reading = KeyRanges(permissions.filter(\.kind.allowsReading))
     writing = KeyRanges(permissions.filter(\.kind.allowsWriting))
   }
@@ -43,7 +43,12 @@ package struct UserAccess: Sendable {
   /// Whether every key attached to a lease may be written. That is needed to revoke the lease, which
   /// deletes them, and to attach another key to it, which then expires together with them.
   package func permitsWriting(keysOf lease: LeaseID, _ leaseKeys: LeaseKeys) -> Bool {
-    isRoot || leaseKeys(lease) { permitsWriting($0) }
+    isRoot || leaseKeys(lease, writing)
+  }
+
+  /// Whether every key attached to a lease may be read.
+  package func permitsReading(keysOf lease: LeaseID, _ leaseKeys: LeaseKeys) -> Bool {
+    isRoot || leaseKeys(lease, reading)
   }
 
   package func permits(_ request: Etcdserverpb.RangeRequest.View) -> Bool {

@@ -2,29 +2,18 @@ import Glibc
 import MartletMVCC
 
 /// The keys that are attached to leases: a hash table from key to lease, whose entries also form a
-/// linked list for each lease. It takes about 40 bytes for each key, and the key itself, and shrinks when keys are detached.
+/// search tree for each lease. It takes about 40 bytes for each key, and the key itself, and shrinks when keys are detached.
 ///
 /// Hashes are seeded per process, so that clients cannot choose keys that collide; no output depends on
-/// the order in here.
+/// the order of the buckets or on the shape of a tree.
 final class KeyTable {
   static let none = UInt32.max
-
-  private struct Entry {
-    var bytes: UnsafeMutableRawPointer?
-    var length: UInt32
-    var hash: UInt32
-    /// The slot of the lease.
-    var lease: UInt32
-    /// Neighbours in the lease's list.
-    var next: UInt32
-    var previous: UInt32
-  }
 
   private static let capacityMin: Int = 16
 
   /// Invariant: the first `count` are in use, because the last entry fills the place of a removed one. It is no array, because
   /// that cannot shrink without a copy, for which a full member has no memory.
-  private var entries = UnsafeMutableBufferPointer<Entry>(start: nil, count: 0)
+  private var entries = UnsafeMutableBufferPointer<KeyNode>(start: nil, count: 0)
   /// Open addressing with linear probing: positions in `entries`, or `none`.
   private var buckets = [UInt32](repeating: KeyTable.none, count: KeyTable.capacityMin)
   private(set) var count = 0
@@ -35,13 +24,13 @@ final class KeyTable {
   private static let allocationOverheadBytes: Int = 16
 
   var memoryBytes: Int {
-    keyBytes + count * Self.allocationOverheadBytes + entries.count * MemoryLayout<Entry>.stride
+    keyBytes + count * Self.allocationOverheadBytes + entries.count * MemoryLayout<KeyNode>.stride
       + buckets.count * MemoryLayout<UInt32>.stride
   }
 
   /// The part of `memoryBytes` that only further keys can use.
   var spareBytes: Int {
-    (entries.count - count) * MemoryLayout<Entry>.stride
+    (entries.count - count) * MemoryLayout<KeyNode>.stride
       + max(0, buckets.count - 3 * count) * MemoryLayout<UInt32>.stride
   }
 
@@ -58,15 +47,13 @@ final class KeyTable {
 
   private func bucket(_ hash: UInt32) -> Int { Int(hash) & (buckets.count - 1) }
 
-  private func bytes(_ entry: Entry) -> UnsafeRawBufferPointer {
-    UnsafeRawBufferPointer(start: entry.bytes, count: Int(entry.length))
-  }
+  var trees: KeyTrees { KeyTrees(nodes: entries) }
 
   private func findBucket(_ key: UnsafeRawBufferPointer, _ hash: UInt32) -> Int? {
     var position = bucket(hash)
     while buckets[position] != Self.none {
       let entry = entries[Int(buckets[position])]
-      if entry.hash == hash, compareKeys(bytes(entry), key) == 0 { return position }
+      if entry.hash == hash, compareKeys(entry.key, key) == 0 { return position }
       position = (position + 1) & (buckets.count - 1)
     }
     return nil
@@ -84,19 +71,11 @@ final class KeyTable {
     if (count + 1) * 4 > buckets.count * 3 { resizeBuckets(to: buckets.count * 2) }
     guard let memory = malloc(max(key.count, 1)) else { preconditionFailure("out of memory") }
     if let start = key.baseAddress { memory.copyMemory(from: start, byteCount: key.count) }
-    let entry = Entry(
-      bytes: memory,
-      length: UInt32(key.count),
-      hash: hash,
-      lease: slot,
-      next: record.firstKey,
-      previous: Self.none
-    )
+    let entry = KeyNode(bytes: memory, length: UInt32(key.count), hash: hash, lease: slot)
     if count == entries.count { resizeEntries() }
     let index = UInt32(count)
     entries.initializeElement(at: count, to: entry)
-    if record.firstKey != Self.none { entries[Int(record.firstKey)].previous = index }
-    record.firstKey = index
+    trees.link(index, root: &record.rootKey)
     record.keyCount += 1
     insertBucket(index, hash)
     count += 1
@@ -106,10 +85,10 @@ final class KeyTable {
   /// Makes the capacity a quarter larger than `count`.
   private func resizeEntries() {
     let capacity: Int = count + count / 4 + Self.capacityMin
-    guard let memory = realloc(entries.baseAddress, capacity * MemoryLayout<Entry>.stride) else {
+    guard let memory = realloc(entries.baseAddress, capacity * MemoryLayout<KeyNode>.stride) else {
       preconditionFailure("out of memory")
     }
-    entries = .init(start: memory.bindMemory(to: Entry.self, capacity: capacity), count: capacity)
+    entries = .init(start: memory.bindMemory(to: KeyNode.self, capacity: capacity), count: capacity)
   }
 
   private func insertBucket(_ index: UInt32, _ hash: UInt32) {
@@ -128,40 +107,45 @@ final class KeyTable {
   /// Detaches a key from its lease. Does nothing for a key without a lease.
   func detach(_ key: UnsafeRawBufferPointer, _ records: inout [LeaseRecord]) {
     guard let position = findBucket(key, Self.hash(key)) else { return }
-    let index = buckets[position]
-    let entry = entries[Int(index)]
-    if entry.previous != Self.none {
-      entries[Int(entry.previous)].next = entry.next
-    } else {
-      records[Int(entry.lease)].firstKey = entry.next
-    }
-    if entry.next != Self.none { entries[Int(entry.next)].previous = entry.previous }
-    records[Int(entry.lease)].keyCount -= 1
-    free(entry.bytes)
-    if let moved = remove(index, at: position), moved.previous == Self.none {
-      records[Int(moved.lease)].firstKey = index
+    free(remove(at: position, &records).bytes)
+  }
+
+  /// Detaches at most `countMax` keys of the lease in `slot`, the least first, and adds their memory to `keys`.
+  func detach(
+    from slot: UInt32,
+    countMax: Int,
+    into keys: LeaseKeys,
+    _ records: inout [LeaseRecord]
+  ) {
+    for _ in 0..<min(countMax, Int(records[Int(slot)].keyCount)) {
+      let index: UInt32 = trees.first(under: records[Int(slot)].rootKey)
+      keys.adopt(remove(at: bucket(ofEntry: index), &records).key)
     }
   }
 
-  /// Removes an entry that no list refers to any more, and whose bucket is at `position`. The caller owns the key's memory.
-  ///
-  /// Returns the entry that has moved to `index`, if any. If that is the first of its list, the caller must update the list's head.
-  private func remove(_ index: UInt32, at position: Int) -> Entry? {
-    keyBytes -= Int(entries[Int(index)].length)
+  private func bucket(ofEntry index: UInt32) -> Int {
+    var position: Int = bucket(entries[Int(index)].hash)
+    while buckets[position] != index { position = (position + 1) & (buckets.count - 1) }
+    return position
+  }
+
+  /// Removes the entry whose bucket is at `position`, and returns it. The caller owns the key's memory.
+  private func remove(at position: Int, _ records: inout [LeaseRecord]) -> KeyNode {
+    let index: UInt32 = buckets[position]
+    let removed: KeyNode = entries[Int(index)]
+    trees.unlink(index, root: &records[Int(removed.lease)].rootKey)
+    records[Int(removed.lease)].keyCount -= 1
+    keyBytes -= Int(removed.length)
     removeBucket(at: position)
     count -= 1
-    let moved: Entry? = index == count ? nil : entries[count]
-    if let moved {
-      entries[Int(index)] = moved
-      if moved.previous != Self.none { entries[Int(moved.previous)].next = index }
-      if moved.next != Self.none { entries[Int(moved.next)].previous = index }
-      var place: Int = bucket(moved.hash)
-      while buckets[place] != count { place = (place + 1) & (buckets.count - 1) }
-      buckets[place] = index
+    if index != count {
+      let last = UInt32(count)
+      buckets[bucket(ofEntry: last)] = index
+      trees.move(last, to: index, root: &records[Int(entries[count].lease)].rootKey)
     }
     if entries.count > count + count / 2 + 4 * Self.capacityMin { resizeEntries() }
     if buckets.count > 5 * (count + Self.capacityMin) { resizeBuckets(to: buckets.count / 2) }
-    return moved
+    return removed
   }
 
   /// Empties a bucket, and closes the gap in its run of buckets.
@@ -180,64 +164,34 @@ final class KeyTable {
     buckets[gap] = Self.none
   }
 
-  /// Removes at most `countMax` keys of a lease that has ended, and adds their memory to `keys`. `first` is the head of its list.
-  func detach(
-    from first: inout UInt32,
-    countMax: Int,
-    into keys: LeaseKeys,
-    _ records: inout [LeaseRecord]
-  ) {
-    for _ in 0..<countMax {
-      let index: UInt32 = first
-      guard index != Self.none else { return }
-      let entry: Entry = entries[Int(index)]
-      guard let position = findBucket(bytes(entry), entry.hash) else {
-        preconditionFailure("a lease's key is not in the table")
-      }
-      keys.adopt(bytes(entry))
-      first = entry.next
-      if first != Self.none { entries[Int(first)].previous = Self.none }
-      guard let moved = remove(index, at: position), moved.previous == Self.none else { continue }
-      if moved.lease == entry.lease {
-        first = index
-      } else {
-        records[Int(moved.lease)].firstKey = index
-      }
-    }
-  }
-
   /// Follows the leases to their new slots, which `slots` has for each old one.
   func renumberLeases(_ slots: [UInt32]) {
     for index in 0..<count { entries[index].lease = slots[Int(entries[index].lease)] }
   }
 
-  /// Whether `body` accepts the keys of a lease from the entry `next` on, of which it gets at most `countMax`. Advances
-  /// `next`, which is `none` at the end.
-  func allSatisfy(
-    from next: inout UInt32,
-    countMax: Int,
-    _ body: (UnsafeRawBufferPointer) -> Bool
-  ) -> Bool {
-    var visitedCount: Int = 0
-    while next != Self.none, visitedCount < countMax {
-      assert(next < count, "a list leads to a removed entry")
-      let entry: Entry = entries[Int(next)]
-      next = entry.next
-      visitedCount += 1
-      guard body(bytes(entry)) else { return false }
+  /// See `LeaseRegistry.checkKeys`.
+  func check(_ record: LeaseRecord, _ judge: (UnsafeRawBufferPointer) -> KeyVerdict) -> Bool {
+    var node: UInt32 = trees.first(under: record.rootKey)
+    while node != Self.none {
+      guard case .accepted(let end) = judge(entries[Int(node)].key) else { return false }
+      guard let end else { return true }
+      node = end.withUnsafeBytes { end in
+        // Where permissions name single keys, the next key is beyond the end already.
+        let next: UInt32 = trees.next(after: node)
+        if next == Self.none || compareKeys(entries[Int(next)].key, end) >= 0 { return next }
+        return trees.first(from: end, under: record.rootKey)
+      }
     }
     return true
   }
 
-  /// Copies of a lease's keys, in no particular order.
-  func keys(of record: LeaseRecord) -> [[UInt8]] {
-    var keys: [[UInt8]] = []
-    keys.reserveCapacity(Int(record.keyCount))
-    var next = record.firstKey
-    _ = allSatisfy(from: &next, countMax: .max) { key in
-      keys.append(Array(key))
-      return true
+  /// Whether `body` accepts all keys of a lease, which it gets in ascending order.
+  func allSatisfy(_ record: LeaseRecord, _ body: (UnsafeRawBufferPointer) -> Bool) -> Bool {
+    var node: UInt32 = trees.first(under: record.rootKey)
+    while node != Self.none {
+      guard body(entries[Int(node)].key) else { return false }
+      node = trees.next(after: node)
     }
-    return keys
+    return true
   }
 }

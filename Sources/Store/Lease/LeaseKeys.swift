@@ -1,5 +1,4 @@
 import Glibc
-import MartletMVCC
 
 /// The keys that were attached to a lease when it ended, in ascending order of their bytes.
 package final class LeaseKeys: @unchecked Sendable {
@@ -15,16 +14,9 @@ package final class LeaseKeys: @unchecked Sendable {
     removeAll { _ in }
   }
 
-  /// Takes ownership of memory from `malloc`.
+  /// Takes ownership of memory from `malloc`, with a key that is greater than the earlier ones.
   func adopt(_ key: UnsafeRawBufferPointer) {
     keys.append(key)
-  }
-
-  func sort(_ progress: LeaseRegistry.Progress) {
-    keys.sort { left, right in
-      progress(1)
-      return compareKeys(left, right) < 0
-    }
   }
 
   /// Calls `body` with the keys, which are valid only during the call.

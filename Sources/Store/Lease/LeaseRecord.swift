@@ -23,8 +23,8 @@ struct LeaseRecord {
   /// Leader: when the lease expires, in nanoseconds of the leader's clock. Never before the time of its
   /// entry in `LeaseHeap`.
   var expiry: UInt64 = 0
-  /// The first of its keys in the `KeyTable`.
-  var firstKey = LeaseRecord.none
+  /// The root of the tree of its keys in the `KeyTable`.
+  var rootKey = LeaseRecord.none
   var keyCount: UInt32 = 0
   /// Leader: the lease's place in the heap.
   var heapPosition = LeaseRecord.none

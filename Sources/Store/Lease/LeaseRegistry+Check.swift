@@ -19,14 +19,8 @@ extension LeaseRegistry {
         if !state.isPrimary, !record.flags.isDisjoint(with: [.isExpiring, .isBeingCheckpointed]) {
           return "lease \(record.stored.id) has kept the state of a leader"
         }
-        var next: UInt32 = record.firstKey
-        var listed: UInt32 = 0
-        _ = state.keys.allSatisfy(from: &next, countMax: .max) { _ in
-          listed += 1
-          return listed <= record.keyCount
-        }
-        if listed != record.keyCount {
-          return "lease \(record.stored.id) does not have \(record.keyCount) keys"
+        if state.keys.trees.checkedCount(under: record.rootKey) != Int(record.keyCount) {
+          return "lease \(record.stored.id) does not have \(record.keyCount) keys in order"
         }
         let isWanted = state.isPrimary && !record.flags.contains(.isExpiring)
         guard record.heapPosition != LeaseRecord.none else {

@@ -28,6 +28,13 @@ package struct LeaseTimes: Equatable, Sendable {
   }
 }
 
+/// The result of `LeaseRegistry.checkKeys` for one key.
+package enum KeyVerdict: Sendable {
+  case rejected
+  /// So are all greater keys before this one, which must be greater itself. With nil, all greater keys are.
+  case accepted(before: [UInt8]?)
+}
+
 // These functions may be called on any thread.
 extension LeaseRegistry {
   /// The number of leases that these users have together.
@@ -92,30 +99,39 @@ extension LeaseRegistry {
 
   /// Copies of the keys attached to a lease, in ascending order; none for an unknown lease.
   package func keys(of lease: LeaseID) -> [[UInt8]] {
-    let keys: [[UInt8]] = withState { state in
-      guard let slot = state.slot(of: lease) else { return [] }
-      return state.keys.keys(of: state[slot])
+    var keys: [[UInt8]] = []
+    _ = allKeysSatisfy(of: lease) { key in
+      keys.append(Array(key))
+      return true
     }
-    return keys.sorted { $0.lexicographicallyPrecedes($1) }
+    return keys
   }
 
-  /// Whether `body` accepts all keys of a lease, which it gets in no particular order; true for an unknown lease. `body` runs
+  /// Whether `body` accepts all keys of a lease, which it gets in ascending order; true for an unknown lease. `body` runs
   /// under the registry's lock.
   package func allKeysSatisfy(of lease: LeaseID, _ body: (UnsafeRawBufferPointer) -> Bool) -> Bool {
     withState { state in
-      guard var next = state.slot(of: lease).map({ state[$0].firstKey }) else { return true }
-      return state.keys.allSatisfy(from: &next, countMax: .max, body)
+      guard let slot = state.slot(of: lease) else { return true }
+      return state.keys.allSatisfy(state[slot], body)
     }
   }
 
-  /// Calls `body` with each key attached to a lease, in ascending order, until it returns false.
-  /// Returns whether it never did, which is true for an unknown lease. The bytes are valid during the
-  /// call.
-  package func forEachKey(
+  /// Like `allKeysSatisfy`, but skips the keys that an earlier verdict has accepted. `progress` is notified after a long check.
+  package func checkKeys(
     of lease: LeaseID,
-    _ body: (UnsafeRawBufferPointer) -> Bool
+    progress: Progress = { _ in },
+    _ judge: (UnsafeRawBufferPointer) -> KeyVerdict
   ) -> Bool {
-    keys(of: lease).allSatisfy { key in key.withUnsafeBytes(body) }
+    var visitedCount: Int = 0
+    let isAccepted: Bool = withState { state in
+      guard let slot = state.slot(of: lease) else { return true }
+      return state.keys.check(state[slot]) { key in
+        visitedCount += 1
+        return judge(key)
+      }
+    }
+    if visitedCount >= Self.stepKeysMax { progress(visitedCount) }
+    return isAccepted
   }
 
   /// The lease to which a key is attached, or `.none`.

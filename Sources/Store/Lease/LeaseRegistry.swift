@@ -21,8 +21,8 @@ package final class LeaseRegistry: LeaseTable, @unchecked Sendable {
   /// Is notified of the work on a number of keys, while the registry's lock is not held.
   package typealias Progress = (_ steps: Int) -> Void
 
-  /// The apply thread visits at most this many keys under one hold of the lock.
-  private static let stepKeysMax = 256
+  /// The apply thread detaches at most this many keys under one hold of the lock.
+  static let stepKeysMax = 256
 
   package init() {}
 
@@ -68,12 +68,13 @@ extension LeaseRegistry {
 
   /// Ends a lease and returns the keys that go with it, or nil when it is unknown.
   package func revoke(_ lease: LeaseID, progress: Progress = { _ in }) -> LeaseKeys? {
-    let ended: LeaseRecord? = withState { state in
+    let ended: UInt32? = withState { state in
       guard let slot = state.slot(of: lease) else { return nil }
       state.statistics.revoked += 1
-      return state.remove(slot)
+      state.remove(slot)
+      return slot
     }
-    return ended.map { detachKeys(of: $0, progress) }
+    return ended.map { detachKeys(from: $0, progress) }
   }
 
   /// Ends a lease that the leader found expired when it had applied `index`, and returns the lease's
@@ -83,43 +84,28 @@ extension LeaseRegistry {
     asOf index: LogIndex,
     progress: Progress = { _ in }
   ) -> LeaseKeys? {
-    let ended: LeaseRecord? = withState { state in
+    let ended: UInt32? = withState { state in
       guard let slot = state.slot(of: lease), state[slot].stored.isGranted(asOf: index) else {
         return nil
       }
       state.statistics.revoked += 1
       state.statistics.expired += 1
-      return state.remove(slot)
+      state.remove(slot)
+      return slot
     }
-    return ended.map { detachKeys(of: $0, progress) }
+    return ended.map { detachKeys(from: $0, progress) }
   }
 
-  private func detachKeys(of ended: LeaseRecord, _ progress: Progress) -> LeaseKeys {
-    let keys = LeaseKeys(capacity: Int(ended.keyCount))
-    var next = ended.firstKey
-    while next != KeyTable.none {
-      withState { $0.keys.detach(from: &next, countMax: Self.stepKeysMax, into: keys, &$0.slots) }
-      if next != KeyTable.none { progress(Self.stepKeysMax) }
+  private func detachKeys(from slot: UInt32, _ progress: Progress) -> LeaseKeys {
+    var remainingCount: Int = withState { Int($0[slot].keyCount) }
+    let keys = LeaseKeys(capacity: remainingCount)
+    while remainingCount > 0 {
+      withState { $0.keys.detach(from: slot, countMax: Self.stepKeysMax, into: keys, &$0.slots) }
+      remainingCount -= Self.stepKeysMax
+      if remainingCount > 0 { progress(Self.stepKeysMax) }
     }
     withState { $0.shrinkIfSparse() }
-    keys.sort(progress)
     return keys
-  }
-
-  /// Like `allKeysSatisfy(of:_:)`, but releases the lock regularly. Only the apply thread can, because it alone changes the keys.
-  package func allKeysSatisfy(
-    of lease: LeaseID,
-    progress: Progress,
-    _ body: (UnsafeRawBufferPointer) -> Bool
-  ) -> Bool {
-    var next = withState { state in
-      state.slot(of: lease).map { state[$0].firstKey } ?? KeyTable.none
-    }
-    while withState({ $0.keys.allSatisfy(from: &next, countMax: Self.stepKeysMax, body) }) {
-      if next == KeyTable.none { return true }
-      progress(Self.stepKeysMax)
-    }
-    return false
   }
 
   /// Notes how many seconds of a lease are left; 0 for as many as were granted. Without effect when

@@ -63,12 +63,10 @@ struct LeaseState {
     return slot
   }
 
-  /// Removes a lease and returns its record. The caller must detach the record's keys before it adds a lease.
-  mutating func remove(_ slot: UInt32) -> LeaseRecord {
+  /// Removes a lease. Its keys stay in the slot, and the caller must detach them before it adds a lease.
+  mutating func remove(_ slot: UInt32) {
     heap.remove(slot, &slots)
     let ended = slots[Int(slot)]
-    slots[Int(slot)].firstKey = LeaseRecord.none
-    slots[Int(slot)].keyCount = 0
     noteChange(slot)
     slotOf[slots[Int(slot)].stored.id] = nil
     if ended.stored.owner != .none, let place = countByOwner.index(forKey: ended.stored.owner) {
@@ -77,7 +75,6 @@ struct LeaseState {
     }
     slots[Int(slot)].flags = []
     freeSlots.append(slot)
-    return ended
   }
 
   /// Removes the free slots once they are the majority, so that their memory can hold other data. The leases keep their order.

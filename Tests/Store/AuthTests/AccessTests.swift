@@ -56,4 +56,38 @@ struct AccessTests {
     let after = try mayRead()
     #expect(before && !after)
   }
+
+  @Test func onlyChangesOfUsersInUseAreReported() throws {
+    var state = try AuthState.enabled()
+    for number in 100..<400 {
+      try state.add(role: "r\(number)", [Permission(.read, "a")])
+      try state.add(user: "u\(number)", roles: ["r\(number)"])
+    }
+    var checker = AccessChecker(state)
+    func reports(_ change: (inout AuthState) throws -> Void) throws -> Bool {
+      _ = try checker.access(ofUser: bytes("u250"))
+      try change(&state)
+      return checker.update(state)
+    }
+    let unrelated: [Bool] = try [
+      reports { try $0.add(role: "new", [Permission(.read, "b")]) },
+      reports { try $0.add(user: "new", roles: ["r250"]) },
+      reports { for name in ["u100", "u251", "u399"] { try $0.deleteUser(bytes(name)) } },
+      reports { try $0.deleteRole(bytes("r249")) },
+      reports { $0 = try AuthState(decoding: $0.encoded()) },
+    ]
+    #expect(!unrelated.contains(true), "\(unrelated)")
+    let related: [Bool] = try [
+      reports { try $0.revoke(key: bytes("a"), rangeEnd: [], from: bytes("r250")) },
+      reports { try $0.grantRole(bytes("new"), to: bytes("u250")) },
+      reports { try $0.revokeRole(bytes("new"), from: bytes("u250")) },
+      reports { try $0.deleteRole(bytes("r250")) },
+      reports { try $0.changePassword(bytes("u250"), passwordHash: bytes("other")) },
+      reports { $0.levelRevisions() },
+      reports { $0.disable() },
+      reports { try $0.enable() },
+      reports { try $0.deleteUser(bytes("u250")) },
+    ]
+    #expect(!related.contains(false), "\(related)")
+  }
 }

@@ -159,7 +159,7 @@ struct ModelTests {
       var checker = AccessChecker(state)
       let leaseKeys: [Int64: [String]] = [1: [maker.random.pick(Self.names)], 2: ["a", "bb"]]
       for _ in 0..<40 {
-        let user = maker.random.pick(state.users)
+        let user = maker.random.pick(Array(state.users))
         let reference = Reference(state: state, user: user, leaseKeys: leaseKeys)
         let access = try checker.access(of: AuthInfo(name: user.name, revision: state.revision))
         let (isAllowed, expected, request) = try Self.ask(&maker, access, reference)
@@ -198,9 +198,9 @@ struct ModelTests {
     _ access: UserAccess,
     _ reference: Reference
   ) throws -> (isAllowed: Bool, expected: Bool, request: String) {
-    let leaseKeys: UserAccess.LeaseKeys = { lease, body in
+    let leaseKeys: UserAccess.LeaseKeys = { lease, ranges in
       (reference.leaseKeys[lease.rawValue] ?? []).allSatisfy { key in
-        bytes(key).withUnsafeBytes { body($0) }
+        bytes(key).withUnsafeBytes { ranges.range(containing: $0) != nil }
       }
     }
     switch maker.random.below(4) {

@@ -60,9 +60,9 @@ extension UserAccess {
     limits: LimitScopes
   ) -> Bool {
     let name: UnsafeRawBufferPointer = request.username
-    let leaseKeys: UserAccess.LeaseKeys = { lease, body in
+    let leaseKeys: UserAccess.LeaseKeys = { lease, ranges in
       if limits.reserves(lease, in: leases, against: name, roles: roles) { return false }
-      return leases.allKeysSatisfy(of: lease, progress: { store.noteSteps($0) }, body)
+      return leases.allKeys(of: lease, areIn: ranges) { store.noteSteps($0) }
     }
     switch operation {
     case .put:

@@ -1,4 +1,3 @@
-import MartletAuth
 import MartletBase
 import MartletLease
 import MartletMVCC
@@ -53,7 +52,6 @@ extension ReplicaMachine {
     do throws(StorageError) {
       try store.install(snapshot.content, from: snapshot.path) {
         tables.install(snapshot.tables)
-        publisher.access = AccessChecker(tables.auth)
         publisher.publish(tables)
       }
     } catch {

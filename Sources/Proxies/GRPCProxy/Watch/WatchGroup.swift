@@ -95,7 +95,11 @@ final class WatchGroup {
       return
     }
     if let watch = beginning[watcher.form], watch.next.revision == start {
-      if start > 0 { watch.add(watcher) } else { queued[watcher.form, default: ClientWatchList()].append(watcher) }
+      if start > 0 {
+        watch.add(watcher)
+      } else {
+        queued[watcher.form, default: ClientWatchList()].append(watcher)
+      }
       return
     }
     begin([watcher], watcher.form, start)

@@ -122,7 +122,8 @@ struct V2MemberHost: V2Host {
       return nil
     }
     if user.isRoot { return .all }
-    return .some(user.roles.flatMap { state.role($0)?.permissions ?? [] }.map(Self.permission))
+    let roles: [AuthRole] = user.roles.compactMap { state.role($0) }
+    return .some(roles.flatMap { $0.permissions.map(Self.permission) })
   }
 
   func rights(ofRole name: String) -> V2Rights? {

@@ -50,7 +50,7 @@ final class AuditInterceptor: AdmittingInterceptor {
     guard let count = leases.times(of: lease, now: 0)?.keyCount else { return }
     request.addAttribute("lease_keys", .number(Int64(count)))
     guard count <= Self.leaseKeysMax else { return }
-    _ = leases.forEachKey(of: lease) { key in
+    _ = leases.allKeysSatisfy(of: lease) { key in
       request.addRange(key, UnsafeRawBufferPointer(start: nil, count: 0), .delete)
       return true
     }

@@ -7,8 +7,6 @@ enum AccountBudget {
   static let refusalDetails: String =
     "users and roles fill their share of the member's memory; delete some, or add memory"
 
-  /// The memory of a user, a role, a grant or a permission, beside its names and keys.
-  private static let entryBytes: Int = 64
   /// A change of a password in a request of up to this many bytes is always admitted.
   private static let passwordChangeBytesMax: Int = 1024
 
@@ -24,22 +22,9 @@ enum AccountBudget {
       true
     case .authUserAdd, .authUserChangePassword, .authUserGrantRole, .authRoleAdd,
       .authRoleGrantPermission:
-      size(of: state) + bytes <= memory.authStateBytesMax
+      state.memoryBytes + bytes <= memory.authStateBytesMax
     default:
       true
     }
-  }
-
-  private static func size(of state: AuthState) -> Int {
-    var bytes: Int = 0
-    for user in state.users {
-      bytes += entryBytes + user.name.count + user.passwordHash.count
-      for role in user.roles { bytes += entryBytes + role.count }
-    }
-    for role in state.roles {
-      bytes += entryBytes + role.name.count
-      for grant in role.permissions { bytes += entryBytes + grant.key.count + grant.rangeEnd.count }
-    }
-    return bytes
   }
 }

@@ -16,6 +16,7 @@ final class CallerResolver {
   private let status: PublishedStatus
   private var checker: AccessChecker
   private var stamp: PublishedAuth.Stamp
+  private var needsReview: Bool = false
   /// Whether writes carry their certificate's user even while authentication is off. `martlet adopt` enables it under
   /// load, and a write without a user that is in flight then would fail.
   var namesProposersEarly = false
@@ -40,9 +41,14 @@ final class CallerResolver {
 
   private func takeIn() {
     let (state, stamp) = published.stamped
-    // A snapshot or the entry `baseline` can change permissions without changing the auth revision.
-    checker = AccessChecker(state)
+    if checker.update(state) { needsReview = true }
     self.stamp = stamp
+  }
+
+  /// Whether a running call may have lost its permission since the last use of this function.
+  func takeNeedForReview() -> Bool {
+    _ = refresh()
+    return exchange(&needsReview, with: false)
   }
 
   /// Whether a call may begin, given its method's requirement.

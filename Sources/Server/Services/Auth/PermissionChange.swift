@@ -43,8 +43,8 @@ final class PermissionChange: StreamAnswers {
 
   /// How often the role has the key range now.
   private var count: Int {
-    let permissions = loop.callers.state.role(AuthName(revocation.role.utf8))?.permissions ?? []
-    return permissions.count { $0.key == revocation.key && $0.rangeEnd == revocation.rangeEnd }
+    let role: AuthRole? = loop.callers.state.role(AuthName(revocation.role.utf8))
+    return role?.indices(ofKey: revocation.key, rangeEnd: revocation.rangeEnd).count ?? 0
   }
 
   /// Takes the responses for a call whose request was proposed, unless the call has failed already.

@@ -109,8 +109,7 @@ final class LeaseKeepingService: LeaseService, @unchecked Sendable {
     var access: UserAccess?
     let stamp = loop.admit(call) { user in
       access = user
-      return !withKeys || user.isRoot
-        || leases.allKeysSatisfy(of: lease) { user.permitsReading($0) }
+      return !withKeys || user.permitsReading(keysOf: lease, loop.leaseKeys)
     }
     guard let stamp else { return }
     // Clients would take a TTL of -1 as proof that the lease has ended.
@@ -136,7 +135,7 @@ final class LeaseKeepingService: LeaseService, @unchecked Sendable {
       return true
     }
     guard let stamp else { return }
-    // The reader pool checks the permission, because that visits all leased keys.
+    // The reader pool checks the permission, because that visits all leases.
     let list = ReadRequest.leaseList(restricted)
     let needsConfirmation: Bool = loop.shared.status.needsReadConfirmation
     // Without a leader the response has the leases that are known here, which is better than none.

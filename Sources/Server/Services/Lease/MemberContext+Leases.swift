@@ -15,7 +15,7 @@ struct LeaseQuery: Sendable {
 
 // The responses that list leases or their keys. Each is the only copy that is made of the list.
 extension MemberContext {
-  /// A lease's keys are sorted, which takes a second copy, only if `listedBytes` is at most this. etcd never sorts them.
+  /// An event loop lists a lease's keys only if `listedBytes` is at most this.
   static let shortListBytesMax: Int = 256 << 10
   /// The memory for each item of a list in addition to its key, while the list is made.
   static let listedItemBytes: Int = 32
@@ -48,16 +48,11 @@ extension MemberContext {
     response.grantedTTL = times?.grantedSeconds ?? 0
     response.encode(into: &reply)
     guard times != nil, query.withKeys else { return }
-    func append(_ key: UnsafeRawBufferPointer) -> Bool {
+    _ = leases.allKeysSatisfy(of: lease) { key in
       if query.access?.permitsReading(key) != false {
         reply.append(field: Self.keysField, content: key)
       }
       return true
-    }
-    if hasLongKeyList(lease) {
-      _ = leases.allKeysSatisfy(of: lease, append)
-    } else {
-      _ = leases.forEachKey(of: lease, append)
     }
   }
 

@@ -62,7 +62,7 @@ enum ReadRequest: Sendable {
   func isPermitted(at member: MemberContext) -> Bool {
     guard case .leaseList(let user?) = self else { return true }
     return member.leases.all().allSatisfy { lease in
-      member.leases.allKeysSatisfy(of: lease) { user.permitsReading($0) }
+      user.permitsReading(keysOf: lease) { member.leases.allKeys(of: $0, areIn: $1) }
     }
   }
 

@@ -173,8 +173,10 @@ final class RequestLoop: @unchecked Sendable {
     guard stamp != reviewedStamp else { return }
     reviewedStamp = stamp
     permissionFeed.announceChange()
-    running.review()
-    watches?.reviewAccess()
+    if callers.takeNeedForReview() {
+      running.review()
+      watches?.reviewAccess()
+    }
     calls.flush()
   }
 
@@ -222,7 +224,7 @@ final class RequestLoop: @unchecked Sendable {
 
   /// The keys on leases as they are now, for `UserAccess`.
   var leaseKeys: UserAccess.LeaseKeys {
-    { [leases = shared.leases] lease, body in leases.allKeysSatisfy(of: lease, body) }
+    { [leases = shared.leases] lease, ranges in leases.allKeys(of: lease, areIn: ranges) }
   }
 
   /// Why a call's user may not read a range of keys now; nil when it may. `rangeEnd` is as in
