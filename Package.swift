@@ -193,6 +193,16 @@ let package = Package(
       linkerSettings: [.linkedLibrary("resolv")]
     ),
     .target(name: "CMartletSubreaper", path: "Sources/Support/C/CSubreaper"),
+    .target(
+      name: "CMartletUncheckedAccess",
+      path: "Sources/Support/C/CUncheckedAccess",
+      linkerSettings: [
+        .unsafeFlags(
+          ["-Xlinker", "--wrap=swift_beginAccess", "-Xlinker", "--wrap=swift_endAccess"],
+          .when(configuration: .release)
+        )
+      ]
+    ),
     .target(name: "CMartletWithoutProc", path: "Sources/Support/C/CWithoutProc"),
     .target(
       name: "CMartletProto",
@@ -647,7 +657,7 @@ let package = Package(
         "Base", "Events", "Flags", "Terminal", "EventLoops", "Sockets", "Membership", "Enrollment",
         "MartletServer", "Pod", "ProxySupport", "GRPCProxy", "Gateway", "Repair", "Startup",
       ],
-      ["CMartletCrashReport", nioCore, nioPosix, logging],
+      ["CMartletCrashReport", "CMartletUncheckedAccess", nioCore, nioPosix, logging],
       settings: unoptimized
     ),
     program(

@@ -13,6 +13,8 @@ SWIFT_LIBRARIES = ["swiftCore", "swift_Concurrency", "swift_StringProcessing", "
                    "swift_Builtin_float", "swiftSynchronization", "swiftGlibc", "swiftDispatch", "dispatch",
                    "BlocksRuntime", "FoundationEssentials", "_FoundationCShims", "_FoundationCollections",
                    "swiftSwiftOnoneSupport"]
+# As Package.swift has it for CMartletUncheckedAccess.
+UNCHECKED_ACCESS = "-Wl,--wrap=swift_beginAccess,--wrap=swift_endAccess"
 
 
 def system_libraries() -> list[str]:
@@ -36,7 +38,8 @@ def link_static_programs(build: pathlib.Path, folder: pathlib.Path, symbols: pat
     for program in PROGRAMS:
         link_static_program(folder / program, runtime / target["target"]["arch"] / "swiftrt.o",
                             *object_files(build, program), f"-L{runtime}", *(f"-l{name}" for name in SWIFT_LIBRARIES),
-                            "-Wl,--wrap=pthread_create", symbols=symbols)
+                            "-Wl,--wrap=pthread_create", *([UNCHECKED_ACCESS] if program == "martlet" else []),
+                            symbols=symbols)
 
 
 def link_static_program(program: pathlib.Path, *inputs: str | pathlib.Path, symbols: pathlib.Path | None = None) -> None:
