@@ -15,6 +15,7 @@ enum FieldVerdict {
 
 extension StreamState {
   /// Checks the next field of a request's head or trailers, and records that it has arrived.
+  @inline(__always)
   mutating func check(
     name: UnsafeRawBufferPointer,
     value: UnsafeRawBufferPointer
@@ -22,16 +23,13 @@ extension StreamState {
     guard let first = name.first else { return .malformed }
     if first == UInt8(ascii: ":") { return checkPseudo(name, value) }
     flags.insert(.regularSeen)
-    switch FieldBytes.kind(ofName: name) {
-    case .token: break
-    case .upperCase: return .malformed
-    case .other: return .dropped
-    }
-    guard FieldBytes.isValue(value) else { return .dropped }
+    guard name.isFieldName else { return name.hasUpperCase ? .malformed : .dropped }
+    guard value.isFieldValue else { return .dropped }
     // The few names that have a meaning for HTTP/2 itself, distinguished by their lengths first.
     switch name.count {
     case 2 where name.isSame(as: "te"):
-      return value.isSameIgnoringCase(as: "trailers") ? .good : .malformed
+      return value.isSame(as: "trailers") || value.isSameIgnoringCase(as: "trailers")
+        ? .good : .malformed
     case 7 where name.isSame(as: "upgrade"), 10 where name.isSame(as: "connection"),
       10 where name.isSame(as: "keep-alive"), 16 where name.isSame(as: "proxy-connection"),
       17 where name.isSame(as: "transfer-encoding"):
@@ -43,12 +41,13 @@ extension StreamState {
     }
   }
 
+  @inline(__always)
   private mutating func checkPseudo(
     _ name: UnsafeRawBufferPointer,
     _ value: UnsafeRawBufferPointer
   ) -> FieldVerdict {
     // Pseudo headers come before all other fields, none of them twice, and never in trailers.
-    guard !flags.contains(.regularSeen), FieldBytes.isValue(value) else { return .malformed }
+    guard !flags.contains(.regularSeen), value.isFieldValue else { return .malformed }
     let flag: StreamFlags
     switch name.count {
     case 5 where name.isSame(as: ":path"):
@@ -98,58 +97,5 @@ extension HTTP2Session {
     guard state.pointee.flags.insert(.reset).inserted else { return }
     submitReset(state.pointee.id, NGHTTP2_PROTOCOL_ERROR.rawValue)
     takeResetToken()
-  }
-}
-
-/// The characters of names and values.
-private enum FieldBytes {
-  enum NameKind { case token, upperCase, other }
-
-  /// Bit masks of the bytes 0 to 63 and 64 to 127 that may occur in a name: tchar of RFC 9110 5.6.2 without
-  /// upper-case letters.
-  private static let lowMask: UInt64 = mask("!#$%&'*+-.0123456789", above: 0)
-  private static let highMask: UInt64 = mask("^_`abcdefghijklmnopqrstuvwxyz|~", above: 64)
-
-  private static func mask(_ characters: StaticString, above start: UInt8) -> UInt64 {
-    characters.withUTF8Buffer { $0.reduce(0) { $0 | 1 << UInt64($1 - start) } }
-  }
-
-  @inline(__always)
-  static func kind(ofName name: UnsafeRawBufferPointer) -> NameKind {
-    let low = lowMask
-    let high = highMask
-    var isToken = true
-    for byte in name {
-      let mask = byte < 64 ? low : byte < 128 ? high : 0
-      if mask >> UInt64(byte & 63) & 1 == 1 { continue }
-      if (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(byte) { return .upperCase }
-      isToken = false
-    }
-    return isToken ? .token : .other
-  }
-
-  /// Whether there are no control characters but tabs, and neither blanks nor tabs at either end.
-  @inline(__always)
-  static func isValue(_ value: UnsafeRawBufferPointer) -> Bool {
-    guard let first = value.first, let last = value.last else { return true }
-    guard first != 0x20, first != 0x09, last != 0x20, last != 0x09 else { return false }
-    for byte in value where byte < 0x20 && byte != 0x09 || byte == 0x7f { return false }
-    return true
-  }
-}
-
-extension UnsafeRawBufferPointer {
-  @inline(__always)
-  fileprivate func isSame(as text: StaticString) -> Bool {
-    guard count == text.utf8CodeUnitCount else { return false }
-    for index in 0..<count where self[index] != text.utf8Start[index] { return false }
-    return true
-  }
-
-  /// `text` must be in lower case.
-  fileprivate func isSameIgnoringCase(as text: StaticString) -> Bool {
-    guard count == text.utf8CodeUnitCount else { return false }
-    for index in 0..<count where self[index] | 0x20 != text.utf8Start[index] { return false }
-    return true
   }
 }

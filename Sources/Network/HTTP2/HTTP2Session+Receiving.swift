@@ -32,6 +32,7 @@ extension HTTP2Session {
     return 0
   }
 
+  @inline(__always)
   func headerReceived(
     _ id: Int32,
     name: UnsafeRawBufferPointer,

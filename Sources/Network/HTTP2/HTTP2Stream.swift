@@ -7,6 +7,7 @@ import NIOCore
 /// Objects are pooled: after `streamClosed` the same object serves another stream. Code that may
 /// answer after the stream's end must therefore keep the `id`, which is never reused on a
 /// connection.
+@usableFromInline
 package final class HTTP2Stream {
   /// The error code with which a stream closes whose request has never left this side. HTTP/2 does not assign it.
   package static let notSentCode: UInt32 = .max

@@ -358,6 +358,37 @@ struct ExchangeTests {
     #expect(server.side.endCount == 1)
   }
 
+  /// Fields are checked in groups of eight bytes, so each kind of character is tried at each position.
+  @Test(arguments: [1, 7, 8, 9, 16, 17])
+  func everyCharacterOfAFieldIsChecked(length: Int) {
+    func verdict(_ name: String, _ value: String) -> String {
+      let server = RawServer()
+      let fields: [UInt8] = Raw.fields(Self.head + [(name, value)])
+      server.send(Raw.frame(Raw.headers, flags: Raw.endHeaders, stream: 1, fields))
+      guard let block = server.side.seen[1]?.blocks.first else { return "malformed" }
+      return block.hasSuffix(":authority=h") ? "dropped" : "kept"
+    }
+    for position in 0..<length {
+      func text(_ character: String) -> String {
+        String(repeating: "a", count: position) + character
+          + String(repeating: "z", count: length - position - 1)
+      }
+      for character in ["-", "0", "_", "`", "|"] { #expect(verdict(text(character), "v") == "kept") }
+      for character in ["A", "Z"] { #expect(verdict(text(character), "v") == "malformed") }
+      for character in ["\0", " ", ",", "{", "\u{7f}", "á"] {
+        #expect(verdict(text(character), "v") == "dropped")
+      }
+      for character in ["!", "~", "á"] { #expect(verdict("n", text(character)) == "kept") }
+      for character in ["\0", "\n", "\r", "\u{1f}", "\u{7f}"] {
+        #expect(verdict("n", text(character)) == "dropped")
+      }
+      let isInside: Bool = position > 0 && position < length - 1
+      for blank in [" ", "\t"] {
+        #expect(verdict("n", text(blank)) == (isInside ? "kept" : "dropped"))
+      }
+    }
+  }
+
   /// Bodies that are longer or shorter than `content-length`, and malformed trailers, reset their
   /// stream.
   @Test func malformedRests() {

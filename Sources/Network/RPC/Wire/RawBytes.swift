@@ -15,15 +15,15 @@ extension UnsafeRawBufferPointer {
     return memcmp(mine, theirs, count) == 0
   }
 
-  /// Whether these are the ASCII bytes of `text`.
+  /// Whether these are the ASCII bytes of `text`. Inlined, the comparison with a literal takes a few instructions.
   @inlinable
+  @inline(__always)
   package func isEqual(to text: StaticString) -> Bool {
-    guard count == text.utf8CodeUnitCount else { return false }
-    guard count > 0, let mine = baseAddress else { return true }
-    return memcmp(mine, text.utf8Start, count) == 0
+    count == text.utf8CodeUnitCount && (isEmpty || hasPrefix(text))
   }
 
   @inlinable
+  @inline(__always)
   package func hasPrefix(_ text: StaticString) -> Bool {
     guard count >= text.utf8CodeUnitCount, let mine = baseAddress else { return false }
     return memcmp(mine, text.utf8Start, text.utf8CodeUnitCount) == 0

@@ -56,20 +56,12 @@ package struct PathTable {
     places[place] = Int32(index + 1)
   }
 
-  /// Mixes eight bytes at a time. The table holds only our own paths, so a client gains nothing by
-  /// choosing paths that collide.
+  /// The length and the last eight bytes, which tell most methods apart. The table holds only our own paths, so a client
+  /// gains nothing by choosing paths that collide.
   private static func hash(_ bytes: UnsafeRawBufferPointer) -> UInt64 {
-    var hash = UInt64(bytes.count) &* 0x9E37_79B9_7F4A_7C15
-    var offset = 0
-    while offset + 8 <= bytes.count {
-      hash = mix(hash ^ bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
-      offset += 8
-    }
-    while offset < bytes.count {
-      hash = mix(hash ^ UInt64(bytes[offset]))
-      offset += 1
-    }
-    return hash
+    let end: UInt64 =
+      bytes.count < 8 ? 0 : bytes.loadUnaligned(fromByteOffset: bytes.count - 8, as: UInt64.self)
+    return mix(mix(end) ^ UInt64(bytes.count))
   }
 
   private static func mix(_ value: UInt64) -> UInt64 {

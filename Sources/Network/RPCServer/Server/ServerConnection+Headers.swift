@@ -8,22 +8,26 @@ extension ServerConnection {
     name: UnsafeRawBufferPointer,
     value: UnsafeRawBufferPointer
   ) {
-    let slot: CallSlot
-    if stream.tag > 0 {
-      slot = loop.slots[stream.tag - 1]
-    } else {
-      guard stream.tag == 0 else { return }
-      loop.enterTurn()
-      guard let opened = loop.openSlot(self, stream) else {
-        stream.tag = Self.endedTag
-        http2?.reset(stream, errorCode: Self.refusedStreamCode)
-        return
-      }
-      slot = opened
-    }
+    if stream.tag == 0 { openSlot(for: stream) }
+    guard stream.tag > 0, !Self.isIgnored(name) else { return }
+    let slot = loop.slots[stream.tag - 1]
     // Later fields are trailers, which have no meaning in a request.
     guard slot.phase == .headers else { return }
     if !takeKnownField(slot, name, value) { slot.metadata.append(name: name, value: value) }
+  }
+
+  @inline(never)
+  private func openSlot(for stream: HTTP2Stream) {
+    loop.enterTurn()
+    guard loop.openSlot(self, stream) == nil else { return }
+    stream.tag = Self.endedTag
+    http2?.reset(stream, errorCode: Self.refusedStreamCode)
+  }
+
+  @inline(__always)
+  private static func isIgnored(_ name: UnsafeRawBufferPointer) -> Bool {
+    name.isEqual(to: "te") || name.isEqual(to: ":scheme") || name.isEqual(to: "user-agent")
+      || name.isEqual(to: "grpc-accept-encoding")
   }
 
   /// Handles the fields of the protocol itself, without copying them. Returns false when the field is to be
@@ -34,21 +38,17 @@ extension ServerConnection {
     _ value: UnsafeRawBufferPointer
   ) -> Bool {
     switch name.count {
-    case 2:
-      return name.isEqual(to: "te")
     case 5:
       guard name.isEqual(to: ":path") else { return false }
       guard let method = loop.paths.find(value) else { return false }
       slot.method = method
       return true
     case 7:
-      if name.isEqual(to: ":scheme") { return true }
       guard name.isEqual(to: ":method"), value.isEqual(to: "POST") else { return false }
       slot.isPost = true
       return true
     case 10:
-      if name.isEqual(to: ":authority") { return isUsualAuthority(value) }
-      return name.isEqual(to: "user-agent")
+      return name.isEqual(to: ":authority") && isUsualAuthority(value)
     case 12:
       return takeContentTypeOrTimeout(slot, name, value)
     case 13:
@@ -64,8 +64,6 @@ extension ServerConnection {
       guard name.isEqual(to: "client-api-version") else { return false }
       slot.clientVersion = loop.clientVersions.place(of: value)
       return true
-    case 20:
-      return name.isEqual(to: "grpc-accept-encoding")
     default:
       return false
     }
