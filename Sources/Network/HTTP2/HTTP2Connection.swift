@@ -21,6 +21,7 @@ package final class HTTP2Connection: ChannelInboundHandler {
   private var isInTurn = false
   private var isFlushing = false
   private var isFlushScheduled = false
+  private var expectsFlush: Bool = false
   private var isWritable = true
   private var isClosing = false
   private var timer: Scheduled<Void>?
@@ -112,7 +113,7 @@ package final class HTTP2Connection: ChannelInboundHandler {
   /// tick of the event loop. Every method that sends calls it, so delegates need not.
   package func flush() {
     self.eventLoop?.assertInEventLoop()
-    guard !isInTurn, !isFlushing, !isFlushScheduled, let eventLoop else { return }
+    guard !isInTurn, !isFlushing, !isFlushScheduled, !expectsFlush, let eventLoop else { return }
     isFlushScheduled = true
     eventLoop.assumeIsolatedUnsafeUnchecked().execute {
       self.isFlushScheduled = false
@@ -120,10 +121,16 @@ package final class HTTP2Connection: ChannelInboundHandler {
     }
   }
 
+  /// Promises a call of `flushNow` in this tick of the event loop, so that `flush` need not schedule a task until then.
+  package func expectFlush() {
+    expectsFlush = true
+  }
+
   /// Writes at once what is waiting; for the end of a batch of answers from another thread. Without effect
   /// inside a read turn, at whose end everything is written.
   package func flushNow() {
     eventLoop?.assertInEventLoop()
+    expectsFlush = false
     guard !isInTurn else { return }
     pull()
   }

@@ -91,6 +91,8 @@ package final class ClientRequest: @unchecked Sendable {
   /// An interceptor that rejects the request may set this to delay the response, which slows down a client that retries
   /// at once. It must bound the number of such requests. Ignored in a stream of requests.
   @exclusivity(unchecked) package var rejectionDelayNanoseconds: UInt64 = 0
+  /// Set by the interceptor of limits when the user has any, so that the end of other requests needs no lookup.
+  @exclusivity(unchecked) package var isLimited: Bool = false
   /// The revision in the response; 0 if there is none, or if no interceptor `needsResponses`.
   @exclusivity(unchecked) package var revision: Int64 = 0
   /// The size of the protobuf messages, also for JSON; for v2, of the target and the bodies.
@@ -142,6 +144,7 @@ package final class ClientRequest: @unchecked Sendable {
     code = .ok
     isRejected = false
     rejectionDelayNanoseconds = 0
+    isLimited = false
     revision = 0
     bytesIn = 0
     bytesOut = 0

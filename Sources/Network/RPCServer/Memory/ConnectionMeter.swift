@@ -9,8 +9,8 @@ final class ConnectionMeter: ChannelDuplexHandler {
 
   private let loop: RPCServerLoop
   private var context: ChannelHandlerContext?
-  /// The handler of the connection's protocol.
-  weak var connection: (any DrainableConnection)?
+  /// The handler of the connection's protocol, until the channel is closed.
+  var connection: (any DrainableConnection)?
   let start = NIODeadline.now()
   private var isStalled: Bool = false {
     didSet {
@@ -62,6 +62,7 @@ final class ConnectionMeter: ChannelDuplexHandler {
   func handlerRemoved(context: ChannelHandlerContext) {
     guard self.context.take() != nil else { return }
     isStalled = false
+    connection = nil
     loop.meters[ObjectIdentifier(context.channel)] = nil
   }
 

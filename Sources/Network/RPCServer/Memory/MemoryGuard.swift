@@ -14,7 +14,7 @@ package final class MemoryGuard: Sendable {
   private let anonymousBytes: @Sendable () -> Int
   private let release: @Sendable () -> Void
   private let nextRelease = Mutex(NIODeadline.uptimeNanoseconds(0))
-  private let observers = Mutex<[@Sendable () -> Void]>([])
+  private let loops = Mutex<[RPCServerLoop]>([])
 
   /// The pause after `release`, as a multiple of its duration.
   private static let pauseFactor = 2
@@ -39,14 +39,18 @@ package final class MemoryGuard: Sendable {
     anonymousBytes() + stalledCount.load(ordering: .relaxed) * socketBytes
   }
 
-  func observeShortage(_ observer: @escaping @Sendable () -> Void) {
-    observers.withLock { $0.append(observer) }
+  func add(_ loop: RPCServerLoop) {
+    loops.withLock { $0.append(loop) }
+  }
+
+  func remove(_ loop: RPCServerLoop) {
+    loops.withLock { $0.removeAll { $0 === loop } }
   }
 
   /// Returns whether memory is short, and then tells all event loops: the heaviest connections may be silent ones of another.
   func measure() -> Bool {
     guard usedBytes() > policy.markBytes else { return false }
-    for observer in observers.withLock({ $0 }) { observer() }
+    for loop in loops.withLock({ $0 }) { loop.eventLoop.execute { loop.relieveMemory() } }
     return true
   }
 

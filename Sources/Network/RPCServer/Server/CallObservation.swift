@@ -42,8 +42,8 @@ extension RPCServerLoop {
     }
   }
 
-  /// Begins a batch of answers that another thread has handed over: until `flush`, the clock is read only
-  /// once for all calls that end.
+  /// Begins a batch of answers that another thread has handed over. `flush` must follow in the same tick: it sends
+  /// the answers, and until then the clock is read only once for all calls that end.
   package func beginBatch() {
     batchTime = clock()
   }

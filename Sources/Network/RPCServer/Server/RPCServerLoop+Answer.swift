@@ -8,7 +8,7 @@ enum ResponseHeaders {
   static let success = HeaderBlock.permanent([
     (":status", "200"), ("content-type", "application/grpc"),
   ])
-  static let okTrailers = HeaderBlock.permanent([("grpc-status", "0"), ("grpc-message", "")])
+  static let okTrailers = HeaderBlock.permanent([("grpc-status", "0")])
 
   /// The trailers of a call that ends with `status`.
   static func trailers(_ status: RPCStatus) -> HeaderBlock {
@@ -46,6 +46,7 @@ extension RPCServerLoop {
       send(id, body)
       return finish(id, .ok)
     }
+    touch(connection)
     closeSlot(slot)
     var length = 0
     http2.respond(
@@ -57,7 +58,6 @@ extension RPCServerLoop {
     }
     noteSent(slot, length)
     noteEnded(slot, .ok)
-    touch(connection)
   }
 
   /// Answers with one message, which is encoded already and is not copied, and the status OK.
@@ -128,9 +128,9 @@ extension RPCServerLoop {
       slot.local?.write(body)
       return
     }
+    touch(connection)
     sendHeadersOnce(slot, http2, stream)
     http2.write(stream, body)
-    touch(connection)
   }
 
   @inline(__always)
@@ -220,6 +220,7 @@ extension RPCServerLoop {
     guard !connection.isDirty, turnTime == 0 else { return }
     connection.isDirty = true
     dirtyConnections.append(connection)
+    if batchTime != 0 { connection.http2?.expectFlush() }
   }
 
   /// Writes what `body` writes as one message, with its prefix; returns the length of both.

@@ -50,15 +50,13 @@ extension RPCServerLoop {
     wheel.insert(slot.index, deadline: clock() + Self.graceNanoseconds)
   }
 
-  /// Starts to look for late requests at regular intervals.
+  /// Starts to look for late requests at regular intervals, for as long as there are connections.
   func startSweep() {
     guard sweepTask == nil else { return }
     let pause = TimeAmount.nanoseconds(
       max(1_000_000, configuration.requestArrivalTimeout.nanoseconds / Self.sweepsPerTimeout)
     )
-    sweepTask = eventLoop.scheduleRepeatedTask(initialDelay: pause, delay: pause) { [weak self] _ in
-      self?.sweep()
-    }
+    sweepTask = eventLoop.scheduleRepeatedTask(initialDelay: pause, delay: pause) { _ in self.sweep() }
   }
 
   private func sweep() {
@@ -79,6 +77,7 @@ extension RPCServerLoop {
       }
     }
     flush()
+    if connections.isEmpty { sweepTask.take()?.cancel() }
   }
 
   private func dropLate(_ slot: CallSlot) {

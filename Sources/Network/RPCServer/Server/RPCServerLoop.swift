@@ -18,7 +18,8 @@ protocol DrainableConnection: AnyObject {
 /// The gRPC server of one event loop: the services, and the running calls of all connections that
 /// live on the loop.
 ///
-/// Confined to its event loop: every member but the initialiser must be used there.
+/// Confined to its event loop: every member but the initialiser must be used there. Avoid weak references to a loop or a
+/// connection: the first one makes every later retain and release of the object four times as expensive.
 package final class RPCServerLoop: @unchecked Sendable {
   // Sendable so that a reference can be passed to the event loop; the state is used only there. Properties
   // that every call uses are not checked for overlapping accesses at run time: each access ends before other
@@ -99,9 +100,7 @@ package final class RPCServerLoop: @unchecked Sendable {
     self.configuration = configuration
     http2Configuration = configuration.http2
     wheel = DeadlineWheel(now: NIODeadline.now().uptimeNanoseconds)
-    configuration.memoryGuard?.observeShortage { [weak self] in
-      if let self { eventLoop.execute { self.relieveMemory() } }
-    }
+    configuration.memoryGuard?.add(self)
   }
 
   /// Decides whether a call may begin. `method` is the method's index among those that `makeFilter` got.
@@ -150,6 +149,7 @@ package final class RPCServerLoop: @unchecked Sendable {
     eventLoop.assertInEventLoop()
     for timer in exchange(&serviceTimers, with: []) { timer.cancel() }
     stopTimers()
+    configuration.memoryGuard?.remove(self)
     methods = []
     latencies = []
     requests = []
