@@ -134,11 +134,9 @@ extension RaftLog {
       }
       count = fitting
     }
-    var slice = [Entry](unsafeUninitializedCapacity: count) { buffer, initialized in
-      guard let base = buffer.baseAddress else { return }
-      for offset in 0..<count { (base + offset).initialize(to: entries[start + offset]) }
-      initialized = count
-    }
+    var slice: [Entry] = []
+    slice.reserveCapacity(count)
+    for position in start..<start + count { slice.append(entries[position]) }
     if index < packed.last { packed.restore(&slice) }
     return slice
   }

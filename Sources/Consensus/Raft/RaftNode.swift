@@ -18,12 +18,14 @@ import MartletInjection
 /// Nothing that a peer sends crashes the node or makes it keep more than its limits; `step` throws for
 /// impossible messages or ignores them. Calls by which the owner breaks the rules trap.
 ///
-/// It is not copyable, since a copy would be a second member with the same ID. This also lets a class
-/// that owns a node read the node's properties in place, without copies, which matters in every turn.
+/// It is not copyable, since a copy would be a second member with the same ID.
 package struct RaftNode: ~Copyable, Sendable {
   // Constants. With `let`, Swift 6.2 rejects the mutating calls in the initializer.
   package private(set) var configuration: RaftConfiguration
   package private(set) var id: MemberID
+  /// Always nil. Swift passes a value that contains an existential in place. Otherwise it would copy the whole node to the stack
+  /// for each read of a computed property, twenty times for a put.
+  private var passedInPlace: (any Sendable)?
 
   // The state that all members have in Figure 2 of the Raft paper, persistent and volatile.
   package internal(set) var term: Term

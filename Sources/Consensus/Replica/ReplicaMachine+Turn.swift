@@ -93,7 +93,7 @@ extension ReplicaMachine {
     guard raft.hasReady else { return false }
     let ready = raft.ready()
     if let soft = ready.softState { handle(soft) }
-    output.messages.append(contentsOf: ready.messages)
+    if !ready.messages.isEmpty { output.messages += ready.messages }
     if let metadata = ready.snapshotToInstall, !install(metadata, into: &output) { return false }
     retention.hold(forSnapshotsIn: ready.messages)
     if let write = logWrites.add(ready, tick: tickCount, makeBatch: { batch(for: ready) }) {
@@ -158,8 +158,9 @@ extension ReplicaMachine {
       bytes < ReplicaConfiguration.applyBatchBytesMax
     {
       let entry = committed.entries[count]
-      if isInline, slowEntries.mayTakeLong(entry, now: now) { break }
-      if slowEntries.readsFromDisk(entry) {
+      let request = InternalRequest(of: entry, epoch: configuration.epoch)
+      if isInline, let request, slowEntries.mayTakeLong(request, now: now) { break }
+      if let request, slowEntries.readsFromDisk(request) {
         if isInline || count > 0 { break }
         coldLoadCount += 1
         slowEntries.loadPairs(for: committed.entries)

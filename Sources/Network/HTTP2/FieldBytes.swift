@@ -56,7 +56,9 @@ extension UnsafeRawBufferPointer {
 
 extension UInt64 {
   @inline(__always)
-  fileprivate static func inEachByte(_ byte: UInt8) -> UInt64 { UInt64(byte) &* 0x0101_0101_0101_0101 }
+  fileprivate static func inEachByte(_ byte: UInt8) -> UInt64 {
+    UInt64(byte) &* 0x0101_0101_0101_0101
+  }
 
   /// Marks the bytes that lie in a range of ASCII characters with 0x80. A byte that is not ASCII is never marked, but may
   /// falsify the marks of others.

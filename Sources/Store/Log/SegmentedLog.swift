@@ -141,6 +141,7 @@ package final class SegmentedLog<Files: FileSystem>: @unchecked Sendable {
   ///
   /// The first entry must either follow on the last one or replace an entry, which removes all entries after
   /// that. Throws `diskFull` if a new segment is needed and there is no space for it.
+  @_specialize(where Files == PosixFileSystem)
   package func append(_ batch: LogBatch) throws(LogError) {
     confinement.assertOwner()
     defer { confinement.handOver() }
@@ -172,6 +173,7 @@ package final class SegmentedLog<Files: FileSystem>: @unchecked Sendable {
   }
 
   /// Makes everything appended durable with one fdatasync, or with none if nothing was appended.
+  @_specialize(where Files == PosixFileSystem)
   package func sync() throws(LogError) {
     confinement.assertOwner()
     defer { confinement.handOver() }

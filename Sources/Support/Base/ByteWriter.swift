@@ -134,6 +134,13 @@ public struct ByteWriter: ~Copyable {
     written = 0
     return block
   }
+
+  /// Ends the writer, and returns its content as an immutable block.
+  public consuming func finish() -> ByteBlock {
+    let block = ByteBlock(adopting: base, count: count)
+    discard self
+    return block
+  }
 }
 
 // Protobuf wire format (https://protobuf.dev/programming-guides/encoding/), for the places where a
@@ -142,20 +149,28 @@ extension ByteWriter {
   /// Appends a base-128 varint.
   @inlinable
   public mutating func append(varint value: UInt64) {
-    var rest = value
-    let target = reserve(10)
-    var length = 0
+    written &+= Self.store(varint: value, at: reserve(Varint.bytesMax))
+  }
+
+  @inlinable
+  mutating func append(tag: Int, varint value: UInt64) {
+    written &+= Self.store(varint: UInt64(tag), at: reserve(Varint.bytesMax))
+    written &+= Self.store(varint: value, at: reserve(Varint.bytesMax))
+  }
+
+  /// Returns how many bytes it has stored.
+  @inlinable
+  @inline(__always)
+  static func store(varint value: UInt64, at target: UnsafeMutableRawPointer) -> Int {
+    var rest: UInt64 = value
+    var next: UnsafeMutableRawPointer = target
     while rest >= 0x80 {
-      target.storeBytes(
-        of: UInt8(truncatingIfNeeded: rest) | 0x80,
-        toByteOffset: length,
-        as: UInt8.self
-      )
+      next.storeBytes(of: UInt8(truncatingIfNeeded: rest) | 0x80, as: UInt8.self)
       rest >>= 7
-      length += 1
+      next += 1
     }
-    target.storeBytes(of: UInt8(truncatingIfNeeded: rest), toByteOffset: length, as: UInt8.self)
-    written += length + 1
+    next.storeBytes(of: UInt8(truncatingIfNeeded: rest), as: UInt8.self)
+    return next + 1 - target
   }
 
   /// How many bytes `append(varint:)` writes.
@@ -167,9 +182,7 @@ extension ByteWriter {
   /// Appends a varint field unless it has proto3's default, 0.
   @inlinable
   public mutating func append(field: Int, varint value: UInt64) {
-    guard value != 0 else { return }
-    append(varint: UInt64(field << 3))
-    append(varint: value)
+    if value != 0 { append(tag: field << 3, varint: value) }
   }
 
   @inlinable
@@ -180,8 +193,7 @@ extension ByteWriter {
   /// Appends the tag and length of a length-delimited field whose `length` bytes follow.
   @inlinable
   public mutating func append(field: Int, lengthOfContent length: Int) {
-    append(varint: UInt64(field << 3 | 2))
-    append(varint: UInt64(length))
+    append(tag: field << 3 | 2, varint: UInt64(length))
   }
 
   /// Appends a bytes, string or message field, also when it is empty.

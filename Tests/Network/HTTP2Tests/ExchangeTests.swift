@@ -373,7 +373,9 @@ struct ExchangeTests {
         String(repeating: "a", count: position) + character
           + String(repeating: "z", count: length - position - 1)
       }
-      for character in ["-", "0", "_", "`", "|"] { #expect(verdict(text(character), "v") == "kept") }
+      for character in ["-", "0", "_", "`", "|"] {
+        #expect(verdict(text(character), "v") == "kept")
+      }
       for character in ["A", "Z"] { #expect(verdict(text(character), "v") == "malformed") }
       for character in ["\0", " ", ",", "{", "\u{7f}", "á"] {
         #expect(verdict(text(character), "v") == "dropped")

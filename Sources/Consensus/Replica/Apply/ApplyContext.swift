@@ -21,6 +21,8 @@ final class ApplyContext {
   /// Takes the responses for which no call waits.
   private let scratch = ReplyQueue()
   private let arena = Arena()
+  /// The message in `arena`, and the entry that it comes from. Several checks read it before the entry is applied.
+  private var decoded: (index: LogIndex, table: UnsafeRawPointer, message: UnsafeRawPointer)?
   private var corruption: ReplicaOutput.Corruption?
 
   init(loopCount: Int) {
@@ -35,11 +37,18 @@ final class ApplyContext {
   }
 
   /// Decodes a request. Entries were checked before they were proposed, so one that does not decode is a
-  /// fault of the proposer: it changes nothing, the same way on every member. The view is valid until the
-  /// next call.
+  /// fault of the proposer: it changes nothing, the same way on every member. The view is valid until
+  /// another request is decoded.
   func decode<View: MessageView>(_ request: InternalRequest) -> View? {
+    let table = UnsafeRawPointer(View.table)
+    if let decoded, decoded.index == request.index, decoded.table == table {
+      return View(raw: decoded.message.assumingMemoryBound(to: View.CMessage.self))
+    }
+    decoded = nil
     arena.reset()
-    return try? View(decoding: request.request, in: arena)
+    guard let view = try? View(decoding: request.request, in: arena) else { return nil }
+    decoded = request.index.map { ($0, table, UnsafeRawPointer(view.raw)) }
+    return view
   }
 
   /// The limit of the pairs in the response to a change; nil if no call of this member waits for it.

@@ -17,8 +17,10 @@ struct ApplyQueue {
   var isEmpty: Bool { entries.isEmpty && snapshot == nil }
 
   mutating func append(_ committed: [Entry]) {
-    for entry in committed { byteCount += entry.size }
-    entries.append(contentsOf: committed)
+    for entry in committed {
+      byteCount += entry.size
+      entries.append(entry)
+    }
   }
 
   /// Removes the first `count` entries, whose total size is `bytes`, because they were applied.

@@ -1,5 +1,6 @@
 import MartletBase
 import MartletProto
+import MartletRaft
 
 /// The top level of an entry's `InternalRaftRequest`; the request itself stays encoded.
 struct InternalRequest {
@@ -23,6 +24,15 @@ struct InternalRequest {
   private(set) var authRevision: UInt64 = 0
   /// The leader's clock; `.unknown` in an entry without a stamp.
   private(set) var time = Timestamp.unknown
+  /// The committed entry that holds the request; nil if it was read from other bytes.
+  private(set) var index: LogIndex?
+
+  /// Reads the request of a committed entry, which must outlive the result. Nil for other kinds of entries.
+  init?(of entry: Entry, epoch: UInt64) {
+    guard case .normal(let bytes) = entry.payload else { return nil }
+    self = bytes.withUnsafeBytes { InternalRequest($0, epoch: epoch) }
+    index = entry.index
+  }
 
   /// Reads the top level of `bytes`. What follows a malformed field is ignored, on every member alike.
   init(_ bytes: UnsafeRawBufferPointer, epoch: UInt64) {

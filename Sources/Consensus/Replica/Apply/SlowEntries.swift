@@ -26,11 +26,8 @@ struct SlowEntries {
 
   /// Whether an entry may visit so many keys that it must not be applied on a borrowed thread. That thread may be the one that
   /// sends the heartbeats.
-  func mayTakeLong(_ entry: Entry, now: UInt64) -> Bool {
-    guard store.allowsLongChanges, case .normal(let bytes) = entry.payload else { return false }
-    return bytes.withUnsafeBytes {
-      visitedKeysMax(InternalRequest($0, epoch: 0), now: now) >= store.stepsPerPause
-    }
+  func mayTakeLong(_ request: InternalRequest, now: UInt64) -> Bool {
+    store.allowsLongChanges && visitedKeysMax(request, now: now) >= store.stepsPerPause
   }
 
   private func visitedKeysMax(_ request: InternalRequest, now: UInt64) -> Int {
@@ -60,12 +57,9 @@ struct SlowEntries {
 
   /// Whether applying the entry now may wait for the disk. An entry with `prev_kv`, a comparison of values or a range
   /// reads stored pairs, which may not be in memory.
-  func readsFromDisk(_ entry: Entry) -> Bool {
-    guard store.usesPageCache, case .normal(let bytes) = entry.payload else { return false }
-    return bytes.withUnsafeBytes { bytes in
-      guard let write = pendingWrite(in: bytes) else { return false }
-      return store.readsFromDisk(write.request, pairBytesMax: write.pairBytesMax)
-    }
+  func readsFromDisk(_ request: InternalRequest) -> Bool {
+    guard store.usesPageCache, let write = writeRequest(of: request) else { return false }
+    return store.readsFromDisk(write, pairBytesMax: context.pairBytesMax(for: request))
   }
 
   /// Loads the pairs that the next batch of `committed` reads. The store's lock is released meanwhile, so that no event
@@ -76,22 +70,17 @@ struct SlowEntries {
     var entries = committed.prefix(ReplicaConfiguration.applyBatchMax).makeIterator()
     store.loadPairs {
       while let entry = entries.next() {
-        guard case .normal(let bytes) = entry.payload else { continue }
         // `committed` keeps the bytes in place.
-        if let write = bytes.withUnsafeBytes(pendingWrite) { return write }
+        guard let request = InternalRequest(of: entry, epoch: epoch),
+          let write = writeRequest(of: request)
+        else { continue }
+        return (write, context.pairBytesMax(for: request))
       }
       return nil
     }
   }
 
-  /// The result is valid until the next request is decoded.
-  private func pendingWrite(
-    in bytes: UnsafeRawBufferPointer
-  ) -> (request: WriteRequest, pairBytesMax: Int?)? {
-    let request = InternalRequest(bytes, epoch: epoch)
-    return writeRequest(of: request).map { ($0, context.pairBytesMax(for: request)) }
-  }
-
+  /// The result is valid until another request is decoded.
   private func writeRequest(of request: InternalRequest) -> WriteRequest? {
     switch request.operation {
     case .put where Self.hasOptions(put: request.request):
@@ -105,7 +94,7 @@ struct SlowEntries {
   /// The fields of a put after this one all concern the previous pair.
   private static let putLeaseField = 3
 
-  /// Avoids decoding a plain put twice.
+  /// Avoids the store's checks for a plain put.
   private static func hasOptions(put: UnsafeRawBufferPointer) -> Bool {
     var scanner = WireScanner(put)
     while let field = try? scanner.next() {

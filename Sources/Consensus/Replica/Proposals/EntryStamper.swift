@@ -19,21 +19,17 @@ struct EntryStamper {
 
   /// Returns `requests`, which must not be empty, with a stamp in the first entry.
   static func stamping(_ requests: [SharedBytes], with time: Timestamp) -> [SharedBytes] {
-    var requests = requests
     let isSmall = requests[0].count <= stampedBytesMax
-    if isSmall, requests.count > 1, isFirstSignificant(requests) {
-      // The others would keep the original of the copy in memory, which Raft's limits do not count.
-      let others: ByteBlock = ProposalBatch.block(of: Array(requests.dropFirst()))
-      requests.replaceSubrange(1..., with: ProposalBatch.requests(in: others))
-    }
-    var stamped = ByteWriter(capacity: (isSmall ? requests[0].count : 0) + 16)
-    if isSmall { requests[0].withUnsafeBytes { stamped.append($0) } }
-    stamped.append(field: ProposalBatch.timeField, varint: time.milliseconds)
-    requests.replaceSubrange(
-      0..<(isSmall ? 1 : 0),
-      with: CollectionOfOne(SharedBytes(stamped.takeBlock(nextCapacity: 0)))
-    )
-    return requests
+    var writer = ByteWriter(capacity: (isSmall ? requests[0].count : 0) + 16)
+    if isSmall { requests[0].withUnsafeBytes { writer.append($0) } }
+    writer.append(field: ProposalBatch.timeField, varint: time.milliseconds)
+    let stamped: [SharedBytes] = [SharedBytes(writer.finish())]
+    guard isSmall else { return stamped + requests }
+    guard requests.count > 1 else { return stamped }
+    guard isFirstSignificant(requests) else { return stamped + requests.dropFirst() }
+    // The others would keep the original of the copy in memory, which Raft's limits do not count.
+    let others: ByteBlock = ProposalBatch.block(of: Array(requests.dropFirst()))
+    return stamped + ProposalBatch.requests(in: others)
   }
 
   /// Whether the first request is more than an eighth of all.

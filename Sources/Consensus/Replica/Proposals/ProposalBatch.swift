@@ -173,7 +173,7 @@ package struct ProposalBatch: ~Copyable {
     var fitting = ByteWriter(capacity: writer.count)
     fitting.append(writer.bytes)
     writer.removeAll()
-    return fitting.takeBlock(nextCapacity: 0)
+    return fitting.finish()
   }
 
   /// The calls whose requests are in a block, by their numbers on their event loop.
@@ -192,7 +192,7 @@ package struct ProposalBatch: ~Copyable {
       writer.append(integer: UInt32(request.count).littleEndian)
       request.withUnsafeBytes { writer.append($0) }
     }
-    return writer.takeBlock(nextCapacity: 0)
+    return writer.finish()
   }
 
   /// The number of a request's call on its event loop, and whether the request may be proposed again if

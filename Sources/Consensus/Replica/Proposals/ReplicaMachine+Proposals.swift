@@ -215,9 +215,9 @@ extension ReplicaMachine {
   /// Reports lost proposals: once an entry of a new term is applied, proposals of earlier terms that
   /// have no response will never be applied. Neither will those that this term's leader has not received.
   func noteLostProposals(into output: inout ReplicaOutput) {
-    output.proposalsNotDone =
-      forwarder.takeProposed(before: applied.term)
-      + forwarder.sent.takeLost(applied: applied)
+    output.proposalsNotDone = forwarder.takeProposed(before: applied.term)
+    let skipped: [ProposalBlockName] = forwarder.sent.takeLost(applied: applied)
+    if !skipped.isEmpty { output.proposalsNotDone += skipped }
   }
 }
 

@@ -12,7 +12,8 @@ package final class ReplyQueue {
   static let frameHeaderBytes = 13
   static let outcomeOffset = 8
   static let lengthOffset = 9
-  static let initialCapacity = 4096
+  /// Within the sizes that malloc serves from its fastest lists.
+  static let initialCapacity = 1024
   static let capacityMax = 1 << 20
 
   /// The outcome of a call whose response is the next of the `LongResponses`.

@@ -56,7 +56,9 @@ extension RPCServerLoop {
     let pause = TimeAmount.nanoseconds(
       max(1_000_000, configuration.requestArrivalTimeout.nanoseconds / Self.sweepsPerTimeout)
     )
-    sweepTask = eventLoop.scheduleRepeatedTask(initialDelay: pause, delay: pause) { _ in self.sweep() }
+    sweepTask = eventLoop.scheduleRepeatedTask(initialDelay: pause, delay: pause) { _ in
+      self.sweep()
+    }
   }
 
   private func sweep() {

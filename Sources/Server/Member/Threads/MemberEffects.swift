@@ -167,7 +167,7 @@ final class MemberEffects: ReplicaEffects {
       lastTables = machine.tables
     }
     let new = machine.status
-    guard new != lastStatus else { return }
+    if new == lastStatus { return }
     logRole(new)
     lastStatus = new
     status.publish(new)

@@ -57,7 +57,7 @@ extension ReplicaThread {
     /// A snapshot from the leader, received and verified, and the leader's message about it. Calls
     /// back with whether it is going to be installed; if not, the file must be removed by the
     /// sender of this input.
-    case snapshot(ReceivedSnapshot, RaftMessage, @Sendable (Bool) -> Void)
+    indirect case snapshot(ReceivedSnapshot, RaftMessage, @Sendable (Bool) -> Void)
     case call(PendingReplicaCall)
     /// Wakes the replica's thread for work that a turn on another thread has left.
     case resume

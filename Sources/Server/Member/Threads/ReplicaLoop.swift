@@ -29,6 +29,8 @@ final class ReplicaLoop: @unchecked Sendable {
   private let proposalLimiter: ProposalLimiter
   private var logger: Logger { effects.logger }
   private var transfers: TransferWaiters
+  /// The inputs of the current turn. The array and that of the mailbox exchange their memory, so a turn allocates none.
+  private var inputs: [ReplicaThread.Input] = []
   private var isStopping = false
   /// When `sendDuringApply` may next send heartbeats.
   private var nextKeepAlive = MonotonicTime(nanoseconds: 0)
@@ -54,7 +56,6 @@ final class ReplicaLoop: @unchecked Sendable {
 
   /// The body of the replica's thread.
   func run() {
-    var inputs: [ReplicaThread.Input] = []
     var nextTick = MonotonicTime.now.advanced(byNanoseconds: tickNanoseconds)
     var hasExpiry = hasStopped.withLock { _ in
       setClocks(.now)
@@ -68,7 +69,7 @@ final class ReplicaLoop: @unchecked Sendable {
         mailbox.takeWaiting(into: &inputs)
         let now = MonotonicTime.now
         setClocks(now)
-        for input in inputs { receive(input) }
+        receiveInputs()
         if now >= nextTick {
           // Time in which the thread did not run (in a paused process) counts as one tick, not as many: a
           // member that was away must hear from the others before it campaigns.
@@ -96,11 +97,10 @@ final class ReplicaLoop: @unchecked Sendable {
   func runHere() -> Bool {
     hasStopped.withLockIfAvailable { hasStopped in
       guard !hasStopped, machine.isQuiet else { return false }
-      var inputs: [ReplicaThread.Input] = []
       mailbox.takeWaiting(into: &inputs) { $0.canRunInline }
       guard !inputs.isEmpty else { return false }
       setClocks(.now)
-      for input in inputs { receive(input) }
+      receiveInputs()
       takeTurn(isInline: true)
       // Otherwise the replica's thread would sleep until the next tick.
       if machine.hasWorkForOwnThread { mailbox.post(.resume) }
@@ -127,6 +127,11 @@ final class ReplicaLoop: @unchecked Sendable {
     ]
     fields.addSuppressedCount(suppressed)
     logger.log(.lateHeartbeats, fields)
+  }
+
+  private func receiveInputs() {
+    for input in inputs { receive(input) }
+    inputs.removeAll(keepingCapacity: true)
   }
 
   private func receive(_ input: ReplicaThread.Input) {

@@ -114,7 +114,8 @@ package final class SimpleTokens: Sendable {
   ) -> AuthName? {
     guard let name = Self.parse(text) else { return nil }
     return table.withLock { table in
-      guard let token = table.tokens[name] else { return nil }
+      guard let index = table.tokens.index(forKey: name) else { return nil }
+      let token: Token = table.tokens.values[index]
       let isGood =
         now < token.deadline
         && state.honours(
@@ -123,10 +124,10 @@ package final class SimpleTokens: Sendable {
           givenAt: token.givenAt
         )
       if isGood {
-        table.tokens[name]?.deadline = now.advanced(byNanoseconds: ttlNanoseconds)
+        table.tokens.values[index].deadline = now.advanced(byNanoseconds: ttlNanoseconds)
         return token.user
       }
-      table.tokens[name] = nil
+      table.tokens.remove(at: index)
       return nil
     }
   }

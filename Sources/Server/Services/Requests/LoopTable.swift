@@ -120,6 +120,7 @@ package final class LoopTable: ReplicaResults {
   }
 
   /// Runs `body` on the event loop with this number, unless the loops are forgotten.
+  @inline(__always)
   private func execute(on number: Int, _ body: @escaping @Sendable (RequestLoop) -> Void) {
     guard let loop = loops.withLock({ number < $0.count ? $0[number] : nil }) else { return }
     loop.eventLoop.execute { body(loop) }

@@ -12,7 +12,7 @@ package final class ApplyReporter {
   static let linesBurst = 20
   static let linesPerSecond = 5
 
-  private struct Kind: Hashable {
+  private struct Kind: Equatable {
     var operation: ReplicatedOperation
     var isSuccess: Bool
   }
@@ -21,7 +21,8 @@ package final class ApplyReporter {
   private let logger: Logger
   private let warningNanoseconds: UInt64
   private let rate = LogRateLimiter(burst: linesBurst, perSecond: linesPerSecond)
-  private var cells: [Kind: HistogramCell] = [:]
+  /// Few kinds occur, so a search is faster than hashing.
+  private var cells: [(kind: Kind, cell: HistogramCell)] = []
 
   package init(metrics: MemberMetrics, logger: Logger, warningNanoseconds: UInt64) {
     self.metrics = metrics
@@ -36,7 +37,7 @@ package final class ApplyReporter {
 
   private func note(_ run: ApplyMeter.Run) {
     let kind = Kind(operation: run.operation, isSuccess: run.isSuccess)
-    let cell = cells[kind] ?? makeCell(kind)
+    let cell = cells.first { $0.kind == kind }?.cell ?? makeCell(kind)
     cell.observe(Double(run.nanoseconds) / 1e9 / Double(run.count), count: run.count)
     if run.nanoseconds > warningNanoseconds { warn(run) }
   }
@@ -49,7 +50,7 @@ package final class ApplyReporter {
         MetricLabel("success", kind.isSuccess ? "true" : "false"),
       ]
     )
-    cells[kind] = cell
+    cells.append((kind, cell))
     return cell
   }
 
