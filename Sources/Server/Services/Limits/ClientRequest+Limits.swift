@@ -8,13 +8,14 @@ extension ClientRequest {
   var isExemptFromLimits: Bool {
     switch kind {
     case .renewal, .login: true
-    case .delete: onlyDeletes
     case .administrative, .read:
       method.nameBytes.starts(with: "Limits/".utf8)
         || method.nameBytes.elementsEqual("Health/Check".utf8)
-    case .write, .watch: false
+    case .write, .delete, .watch: false
     }
   }
+
+  var writes: Bool { kind == .write || kind == .delete }
 
   /// Whether the response can contain keys, values or a list of leases. A user who has read too much can still write, create
   /// watches, and ask for the cluster's status.
@@ -28,9 +29,10 @@ extension ClientRequest {
     (0..<rangeCount).lazy.map { self.range(at: $0) }
   }
 
-  /// Whether a request that deletes and puts nothing also reads nothing. One read is allowed, as in Kubernetes' guarded
+  /// Whether the request deletes, and neither puts nor reads. One read is allowed, as in Kubernetes' guarded
   /// delete: that of the single key which the transaction would have deleted if its comparisons had held.
-  private var onlyDeletes: Bool {
+  var onlyDeletes: Bool {
+    guard kind == .delete else { return false }
     let ranges = keyRanges
     guard let read = ranges.first(where: { $0.access == .read }) else { return true }
     return read.branch == .failure && read.end.isEmpty

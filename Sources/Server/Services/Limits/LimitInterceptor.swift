@@ -17,8 +17,8 @@ final class LimitInterceptor: AdmittingInterceptor {
 
   /// Beyond this number, rejections are sent at once.
   private static let delayedMax: Int = 4096
-  /// The response to a delete waits only if it or its request has this many bytes.
-  private static let largeDeleteBytesMin: Int = 1024
+  /// Visiting a key takes the member about as long as sending this many bytes.
+  private static let scannedKeyBytes: Int = 16
 
   private let limiter: Limiter
   private let users: LimitedUsers
@@ -50,18 +50,19 @@ final class LimitInterceptor: AdmittingInterceptor {
         }
       }
     }
-    if request.kind == .write || request.kind == .delete {
+    if request.writes {
       for rule in user.rules { rule.account.bytesWritten.charge(request.bytesIn, at: request.time) }
     }
     return request.kind == .watch ? reserveWatch(request, user) : nil
   }
 
-  /// Takes a token of the rate of requests, unless it returns a resource.
+  /// Takes a token of one of the rates of requests, unless it returns a resource.
   private func exceededRate(of rule: Rule, by request: ClientRequest) -> LimitResource? {
     let account: LimitAccount = rule.account
     let now: UInt64 = request.time
-    if request.kind == .write, account.bytesWritten.isOverdrawn(at: now) { return .writeRate }
     if account.bytesRead.isOverdrawn(at: now), request.readsData { return .readRate }
+    if request.onlyDeletes, account.admitDelete(bytes: request.bytesIn, at: now) { return nil }
+    if request.writes, account.bytesWritten.isOverdrawn(at: now) { return .writeRate }
     // A v2 watch is a poll, which its client repeats for every event.
     if request.kind == .watch, request.api != .v2, account.watchBurst.admit(at: now) { return nil }
     return account.requests.admit(at: now) ? nil : .rate
@@ -116,44 +117,32 @@ final class LimitInterceptor: AdmittingInterceptor {
     for limit in user.readLimits { limit.charge(max(0, request.bytesOut - paid), at: request.time) }
   }
 
-  /// How long to hold back the response to a delete that is done, in nanoseconds. No rate rejects a delete, so only this slows
-  /// down a client that repeats large ones.
-  @inline(__always)
-  func deleteDelay(responseBytes: Int, on call: ServerCall) -> UInt64 {
-    guard hasSeenLimitedUser, let request = call.clientRequest, request.kind == .delete else {
-      return 0
-    }
-    let writesMuch: Bool = request.bytesIn >= Self.largeDeleteBytesMin
-    let readsMuch: Bool = responseBytes >= Self.largeDeleteBytesMin
-    guard writesMuch || readsMuch, let user = users.find(request.user) else { return 0 }
-    let now: UInt64 = MonotonicTime.now.nanoseconds
-    var debt: UInt64 = 0
-    for rule in user.rules {
-      if writesMuch { debt = max(debt, rule.account.bytesWritten.debtNanoseconds(at: now)) }
-      if readsMuch { debt = max(debt, rule.account.bytesRead.debtNanoseconds(at: now)) }
-    }
-    return min(debt, RateLimit.delayMax)
-  }
-
   // MARK: Long responses and watch events
 
-  /// Charges `bytes` of the long response to a read before they are sent. Returns a rejection instead if they are the first, and
-  /// other responses have used up the limit since the request was admitted. Concurrent lists would otherwise all pass.
-  func admitResponse(bytes: Int, on call: ServerCall) -> RPCStatus? {
-    guard users.limitsReads, let request = call.clientRequest, request.isOpen, request.readsData,
-      let user = users.find(request.user)
-    else { return nil }
-    hasSeenLimitedUser = true
-    let now: UInt64 = MonotonicTime.now.nanoseconds
-    let id = ObjectIdentifier(request)
-    if charged[id] == nil,
-      let rule = user.rules.first(where: { $0.account.bytesRead.isOverdrawn(at: now) })
-    {
-      return reject(rule, .readRate)
+  /// Rejects the long response to a read if it has not begun, and other responses have used up the limit since its request was
+  /// admitted. Concurrent lists would otherwise all pass.
+  func rejectResponse(on call: ServerCall) -> RPCStatus? {
+    guard let (request, user) = limitedRead(call), charged[ObjectIdentifier(request)] == nil else {
+      return nil
     }
-    charged[id, default: 0] += bytes
-    for limit in user.readLimits { limit.charge(bytes, at: now) }
-    return nil
+    let now: UInt64 = MonotonicTime.now.nanoseconds
+    let rule: Rule? = user.rules.first { $0.account.bytesRead.isOverdrawn(at: now) }
+    return rule.map { reject($0, .readRate) }
+  }
+
+  /// Charges `bytes` of a long response before they are sent, or its `scannedKeys` if they weigh more.
+  func chargeResponse(bytes: Int, scannedKeys: Int, on call: ServerCall) {
+    guard let (request, user) = limitedRead(call) else { return }
+    hasSeenLimitedUser = true
+    let amount: Int = max(bytes, scannedKeys * Self.scannedKeyBytes)
+    charged[ObjectIdentifier(request), default: 0] += amount
+    for limit in user.readLimits { limit.charge(amount, at: MonotonicTime.now.nanoseconds) }
+  }
+
+  private func limitedRead(_ call: ServerCall) -> (ClientRequest, LimitedUsers.User)? {
+    guard users.limitsReads, let request = call.clientRequest, request.isOpen, request.readsData
+    else { return nil }
+    return users.find(request.user).map { (request, $0) }
   }
 
   /// Whether the events of a watch stream must wait, because its user has read too much. Clients would give up a cancelled watch.

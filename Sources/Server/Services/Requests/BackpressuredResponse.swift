@@ -30,11 +30,15 @@ protocol ResponseSource: Sendable {
 
   /// Whether the next piece is made while the previous one is sent. A slow client then costs the memory of two pieces.
   var worksAhead: Bool { get }
+
+  /// The keys that were visited to select those of a sorted or filtered range. Valid once the length is announced.
+  var scannedKeys: Int { get }
 }
 
 extension ResponseSource {
   var waitsForDisk: Bool { false }
   var worksAhead: Bool { false }
+  var scannedKeys: Int { 0 }
 }
 
 /// A response that the reader pool makes piece by piece, each when the client has taken enough of those
@@ -132,6 +136,11 @@ final class BackpressuredResponse: @unchecked Sendable {
 
   private func makePiece() {
     responder.eventLoop.assertInEventLoop()
+    if mayBeRejected,
+      let rejection = responder.calls.call(call).flatMap(responder.userLimits.rejectResponse(on:))
+    {
+      return responder.calls.withCall(call) { self.finish($0, rejection) }
+    }
     let submitted = responder.shared.readers.submitShort(waitsForDisk: source.waitsForDisk) {
       [self] reader in
       if cancellation.isSet { return }
@@ -166,10 +175,11 @@ final class BackpressuredResponse: @unchecked Sendable {
       return source.revocation == nil
         ? finish(call, status) : cutOff(call, status, .retainedTooMuch)
     }
-    if mayBeRejected, let bytes = framing == .messages ? piece.count : length,
-      let rejection = responder.userLimits.admitResponse(bytes: bytes, on: call)
-    {
-      return finish(call, rejection)
+    if mayBeRejected, let bytes = framing == .messages ? piece.count : length {
+      if let rejection = responder.userLimits.rejectResponse(on: call) {
+        return finish(call, rejection)
+      }
+      responder.userLimits.chargeResponse(bytes: bytes, scannedKeys: source.scannedKeys, on: call)
     }
     let hasKeptUp: Bool = call.isWritable
     if let length { call.beginMessage(length: length) }

@@ -1,7 +1,6 @@
 import MartletAuth
 import MartletBase
 import MartletConfiguration
-import MartletMVCC
 import MartletMember
 import MartletRPC
 import MartletRPCServer
@@ -32,16 +31,11 @@ final class ProposalSender: @unchecked Sendable {
   var streamAnswers: [CallID: any StreamAnswers] = [:]
   /// The calls that may be waiting for their token.
   private var logins: [CallID] = []
-  /// The deletes that are done, and whose responses wait because their users are beyond a limit.
-  private var delayed: Set<CallID> = []
-  private var delayedBytes: Int = 0
 
   /// The most messages between two hand-overs of an event loop that has little to do.
   private static let quietMessagesMax: UInt64 = 2
   /// A batch that holds this many bytes is handed over at once.
   private static let proposalBytesMax = 1 << 20
-  /// While the `delayed` calls hold this many bytes, further responses are sent at once.
-  private static let delayedBytesMax: Int = 8 << 20
 
   /// `number` is that of the event loop.
   init(_ number: Int, _ callers: CallerResolver, _ responder: Responder) {
@@ -217,12 +211,11 @@ extension ProposalSender {
   }
 
   /// The call with this number if it waits for the response to a proposal, else nil. A call whose
-  /// response is being made or is delayed does not wait, and neither does a stream whose proposals
-  /// are all answered.
+  /// long response is being made does not wait, and neither does a stream whose proposals are all
+  /// answered.
   private func callAwaitingAnswer(_ id: UInt64) -> ServerCall? {
     let id = CallID(rawValue: id)
     guard let call = calls.call(id), !responder.isAnswering(id) else { return nil }
-    if !delayed.isEmpty, delayed.contains(id) { return nil }
     return call.isRequestStream && streamAnswers[id] == nil ? nil : call
   }
 
@@ -242,19 +235,8 @@ extension ProposalSender {
         return
       }
       switch answer {
-      case .message(let bytes):
-        guard let delay = delay(of: call, responseBytes: bytes.count) else {
-          return call.respond { $0.append(bytes) }
-        }
-        let copy = SharedBytes(copying: bytes)
-        respond(to: call, after: delay, responseBytes: bytes.count) { $0.respond(message: copy) }
-      case .pieces(let pieces):
-        guard let delay = delay(of: call, responseBytes: pieces.length) else {
-          return responder.answer(call, inPieces: pieces)
-        }
-        respond(to: call, after: delay, responseBytes: pieces.length) {
-          self.responder.answer($0, inPieces: pieces)
-        }
+      case .message(let bytes): call.respond { $0.append(bytes) }
+      case .pieces(let pieces): responder.answer(call, inPieces: pieces)
       case .failure(let error):
         shared.metrics.noteRejected(call, error)
         call.finish(RPCStatus(error, details: details))
@@ -267,32 +249,6 @@ extension ProposalSender {
     }
     if large.isWaiting { proposeLarge() }
     calls.flush()
-  }
-
-  /// Nil if the response is to be sent at once. See `LimitInterceptor.deleteDelay`.
-  @inline(__always)
-  private func delay(of call: ServerCall, responseBytes: Int) -> TimeAmount? {
-    let delay: UInt64 = responder.userLimits.deleteDelay(responseBytes: responseBytes, on: call)
-    return delay > 0 && delayedBytes < Self.delayedBytesMax ? .nanoseconds(Int64(delay)) : nil
-  }
-
-  private func respond(
-    to call: ServerCall,
-    after delay: TimeAmount,
-    responseBytes: Int,
-    _ body: @escaping (ServerCall) -> Void
-  ) {
-    let id: CallID = call.id
-    // The call keeps the keys of its request.
-    let heldBytes: Int = responseBytes + (call.clientRequest?.bytesIn ?? 0)
-    delayed.insert(id)
-    delayedBytes += heldBytes
-    eventLoop.assumeIsolated().scheduleTask(in: delay) {
-      self.delayed.remove(id)
-      self.delayedBytes -= heldBytes
-      if let call = self.calls.call(id) { body(call) }
-      self.calls.flush()
-    }
   }
 
   /// Ends the calls that clients can repeat although their proposals may succeed: logins, and keep-alive streams that wait for a

@@ -27,6 +27,7 @@ final class ReadAnswer: ResponseSource, @unchecked Sendable {
   private let isChange: Bool
   let waitsForDisk: Bool
   var worksAhead: Bool { member.responses.hasSpareRoom }
+  private(set) var scannedKeys: Int = 0
 
   /// How many keys are measured at a time, which takes milliseconds.
   private static let measuredKeysMax = 10_000
@@ -117,6 +118,7 @@ final class ReadAnswer: ResponseSource, @unchecked Sendable {
       let view: Etcdserverpb.RangeRequest.View = ReadRequest.decode(bytes, in: arena)
       let draft = try RangeDraft(view, header: member.header, store: member.store)
       stage = .measuring(request, draft)
+      if !Store.isStreamable(view) { scannedKeys = member.store.estimateCount(view) }
       try member.metrics.rangeTimes.measure(member.store) { () throws(StoreError) in
         try measure(request, draft, reader)
       }
