@@ -103,10 +103,7 @@ package struct ClusterSurvey: Sendable {
       let response: Martletpb.ClusterReportResponse =
         try await connection.call("Reports/ClusterReport", request, isRead: true)
       var view = ClusterView(response)
-      // Unlike the Limits service, the metrics need no root role, so no user causes a denial here.
-      if view.isQuorumConfirmed {
-        view.limits = await metrics(of: endpoint, connection)?.limits ?? []
-      }
+      if view.isQuorumConfirmed { view.limits = await limits(connection) }
       return .view(view)
     } catch {
       guard error.grpcStatus == Int(RPCCode.unimplemented.rawValue) else {
@@ -183,6 +180,13 @@ package struct ClusterSurvey: Sendable {
     }
     guard isLogin || error.code == .userNameEmpty else { return .leaderless(reason) }
     return .leaderless("a password login needs a quorum; a client certificate works without one")
+  }
+
+  private static func limits(_ connection: Connection) async -> [LimitStatus] {
+    let request = Martletpb.ListLimitsRequest()
+    let response: Martletpb.ListLimitsResponse? =
+      try? await connection.call("Limits/ListLimits", request, isRead: true)
+    return response?.limits.flatMap(LimitStatus.ofPrefix) ?? []
   }
 
   private static func metrics(of endpoint: String, _ connection: Connection) async -> HealthMetrics?

@@ -1,7 +1,7 @@
 import MartletBase
 import MartletProto
 
-/// One value of a limit, and its use.
+/// One value of the limit of a prefix, and its use.
 struct LimitStatus: Equatable, Sendable {
   /// Such as `prefix:/jobs/`.
   var name: String
@@ -12,15 +12,17 @@ struct LimitStatus: Equatable, Sendable {
 }
 
 extension LimitStatus {
-  /// Parses the labels of a metric, `{limit="...",resource="..."}`.
-  init?(labels: String) {
-    let start = #"{limit=""#
-    let middle = #"",resource=""#
-    let end = #""}"#
-    let parts = labels.dropFirst(start.count).dropLast(end.count).split(separator: middle)
-    guard labels.hasPrefix(start), labels.hasSuffix(end), parts.count == 2 else { return nil }
-    let name = parts[0].replacing(#"\""#, with: #"""#).replacing(#"\\"#, with: #"\"#)
-    self.init(name: String(name), resource: String(parts[1]))
+  /// Empty for the limit of a user or a role, whose use falls again without an operator.
+  static func ofPrefix(_ use: Martletpb.LimitUse) -> [LimitStatus] {
+    guard let limit = use.limit, limit.subject == .prefix else { return [] }
+    return limit.subject.resources.filter { limit[$0] > 0 }.map {
+      LimitStatus(
+        name: "prefix:" + String(decoding: limit.name, as: UTF8.self),
+        resource: $0.rawValue,
+        used: Double(use[$0]),
+        max: Double(limit[$0])
+      )
+    }
   }
 
   /// A full prefix is the concern of its team, and leaves the cluster healthy for the others, unless it matches all keys.
@@ -28,9 +30,9 @@ extension LimitStatus {
 
   /// The command that sets the limit of a prefix to twice its value, or twice its use if that is higher.
   fileprivate var raiseCommand: String {
-    let prefix = String(name.dropFirst("prefix:".count))
-    // A backslash in the name begins an escape, which martletctl would take literally.
-    let argument = prefix.contains("\\") ? "PREFIX" : ShellText.value(prefix, or: "PREFIX")
+    let prefix = String(name.unicodeScalars.dropFirst("prefix:".count))
+    let isValidUTF8: Bool = !prefix.unicodeScalars.contains("\u{fffd}")
+    let argument = isValidUTF8 ? ShellText.value(prefix, or: "PREFIX") : "PREFIX"
     let value = Int64(exactly: (2 * Swift.max(used, max)).rounded(.up)).map { "\($0)" } ?? "NUMBER"
     return "martletctl limit set --prefix=\(argument) --\(resource)=\(value)"
   }
@@ -42,13 +44,8 @@ extension ClusterView {
   private static let limitShareMax = 0.9
   private static let namedLimitsMax = 5
 
-  /// Only prefixes count: the use of a user or a role falls again without an operator.
   var limitProblems: [Problem] {
-    let tight = limits.filter {
-      ["bytes", "keys"].contains($0.resource) && $0.max > 0
-        && $0.used >= $0.max * Self.limitShareMax
-    }
-    .sorted {
+    let tight = limits.filter { $0.used >= $0.max * Self.limitShareMax }.sorted {
       ($0.severity == .warning ? 1 : 0, $0.used / $0.max) > (
         $1.severity == .warning ? 1 : 0, $1.used / $1.max
       )

@@ -86,7 +86,7 @@ package struct ClusterView: Sendable {
   /// Nil unless the cluster is managed.
   package var authorities: Martletpb.AuthorityReport?
 
-  /// The limits and their use, according to the observer's metrics.
+  /// The limits of prefixes that the caller may see, and their use.
   var limits: [LimitStatus] = []
 
   /// Pairs of running members of which the first cannot reach the second, according to other observers.

@@ -10,11 +10,6 @@ struct HealthMetrics: Equatable {
   /// The server and the peers that it is connected to. There is no series for a peer that it has never reached.
   private(set) var connectedMembers: Set<UInt64> = []
 
-  /// By their labels, such as `limit="prefix:/a/",resource="keys"`.
-  private var limitUses: [String: LimitStatus] = [:]
-
-  var limits: [LimitStatus] { limitUses.sorted { $0.key < $1.key }.map(\.value) }
-
   /// Nil when the page is not a member's, but for example a proxy's.
   init?(_ page: [UInt8]) {
     var isMember = false
@@ -35,11 +30,6 @@ struct HealthMetrics: Equatable {
         if let memberID { connectedMembers.insert(memberID) }
       case "etcd_network_active_peers":
         if value > 0, let id = Self.id("Remote", in: line) { connectedMembers.insert(id) }
-      case "martlet_limit_used", "martlet_limit_max":
-        let labels = String(line[..<space].dropFirst(name.count))
-        guard var limit = limitUses[labels] ?? LimitStatus(labels: labels) else { continue }
-        if name == "martlet_limit_used" { limit.used = value } else { limit.max = value }
-        limitUses[labels] = limit
       default: break
       }
     }

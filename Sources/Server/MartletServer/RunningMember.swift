@@ -260,7 +260,7 @@ final class RunningMember: Sendable {
       server: server,
       configuration: configuration,
       tls: tls,
-      metricsHandler: endpoints.readOnly,
+      metricsHandler: endpoints.forMetricsPort,
       logger: local.logger
     )
   }

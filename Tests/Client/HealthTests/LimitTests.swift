@@ -4,21 +4,17 @@ import Testing
 @testable import MartletHealth
 
 @Suite struct LimitTests {
-  @Test func aNearlyFullPrefixIsANote() throws {
-    let page = #"""
-      etcd_server_id{server_id="65"} 1
-      martlet_limit_used{limit="prefix:a \"b\"\\x0a",resource="keys"} 9
-      martlet_limit_used{limit="prefix:c",resource="bytes"} 89
-      martlet_limit_used{limit="user:d",resource="rate"} 5
-      martlet_limit_max{limit="prefix:a \"b\"\\x0a",resource="keys"} 10
-      martlet_limit_max{limit="prefix:c",resource="bytes"} 100
-      martlet_limit_max{limit="user:d",resource="rate"} 5
-      """#
-    let limits = try #require(HealthMetrics(Array(page.utf8))).limits
+  @Test func aNearlyFullPrefixIsANote() {
+    let uses: [Martletpb.LimitUse] = [
+      .init(limit: .init(name: Array(#"a "b""#.utf8) + [0xff], keys: 10), bytes: 7, keys: 9),
+      .init(limit: .init(name: Array("c".utf8), bytes: 100), bytes: 89),
+      .init(limit: .init(subject: .user, name: Array("d".utf8), rate: 5), rate: 5),
+    ]
+    let limits: [LimitStatus] = uses.flatMap(LimitStatus.ofPrefix)
     let assessment = Assessment(ClusterView("a") { $0.limits = limits })
     #expect(assessment.health == .healthy)
     #expect(
-      assessment.problems.map(\.summary) == [#"prefix:a "b"\x0a uses 90 % of its limit of keys"#]
+      assessment.problems.map(\.summary) == [#"prefix:a "b"\#u{fffd} uses 90 % of its limit of keys"#]
     )
     #expect(
       assessment.commands == [

@@ -124,7 +124,7 @@ def test_every_member_and_api_enforces_a_prefix(cluster):
     expected = {"prefix": "t/", "max": {"bytes": 1024, "keys": 2}, "used": {"bytes": 8, "keys": 2}, "rejections": 6,
                 "history_bytes": 0}
     eventually("the list", lambda: limits(first, *ROOT)["t/"] == expected)
-    assert 'martlet_limit_rejections_total{limit="prefix:t/",resource="bytes"} 1\n' in get(third, "/metrics")[1]
+    assert 'martlet_limit_rejections_total{limit="prefix:(hidden)",resource="bytes"} 1\n' in get(third, "/metrics")[1]
     eventually("the problem", lambda: "prefix:t/ uses 100 % of its limit of keys" in martletctl(
         first, "--user=tenant:tenant", "status", check=False).stdout)
     assert succeed(first, *ROOT, "alarm", "list").stdout == ""

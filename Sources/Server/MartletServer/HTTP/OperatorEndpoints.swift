@@ -18,11 +18,14 @@ struct OperatorEndpoints: HTTPHandler {
   let metrics: MetricsPage
   /// None when the program that embeds the member controls the log's level.
   var logLevel: LogLevelEndpoint?
+  /// False on the metrics port, which an operator opens only to the monitoring.
+  var servesClients: Bool = true
 
-  /// The endpoints for the metrics port, which may lack the protection of the client port.
-  var readOnly: OperatorEndpoints {
+  /// The endpoints for the metrics port. They change nothing, because it may lack the protection of the client port.
+  var forMetricsPort: OperatorEndpoints {
     var endpoints: OperatorEndpoints = self
     endpoints.logLevel = nil
+    endpoints.servesClients = false
     return endpoints
   }
 
@@ -54,7 +57,7 @@ struct OperatorEndpoints: HTTPHandler {
     case "metrics" where parts.count == 1:
       return HTTPResponse(
         status: 200,
-        text: await metrics.text(),
+        text: await metrics.text(forClients: servesClients),
         contentType: Exposition.contentType
       )
     case "debug" where parts == ["debug", "vars"]:

@@ -28,15 +28,21 @@ struct MemberCollector: Sendable {
   var settings: SettingFollower?
   var reporter: ClusterReporter?
 
+  /// Stands for the name of a user, a role or a prefix in a label.
+  static let hiddenName: String = "(hidden)"
   private static let certificateUsersMax: Int = 1000
 
-  func families() async -> [MetricFamily] {
+  /// A page `forClients` needs no login. While authentication is enabled, it therefore names no user, role or prefix.
+  func families(forClients: Bool) async -> [MetricFamily] {
+    let hidesNames: Bool = forClients && member.auth.stamp.isEnabled
     let calls = await loops.counters()
-    let state = serverFamilies + storeFamilies + watchFamilies + leaseAndAuthFamilies
+    let store: [MetricFamily] = storeFamilies + shortageFamilies(hidingNames: hidesNames)
+    let state = serverFamilies + store + watchFamilies + leaseAndAuthFamilies
     let health =
       alarmFamilies + repairFamilies + certificateFamilies + backupFamilies + settingFamilies
-    let clientCertificates: MetricFamily = await clientCertificateFamily()
-    return state + health + [clientCertificates] + limitFamilies + peerFamilies
+    let clientCertificates: MetricFamily = await clientCertificateFamily(hidingNames: hidesNames)
+    let limits: [MetricFamily] = limitFamilies(hidingNames: hidesNames)
+    return state + health + [clientCertificates] + limits + peerFamilies
       + Self.callFamilies(calls)
       + requestFamilies(calls) + (await processFamilies())
   }
@@ -68,13 +74,17 @@ struct MemberCollector: Sendable {
     ]
   }
 
-  private func clientCertificateFamily() async -> MetricFamily {
+  private func clientCertificateFamily(hidingNames: Bool) async -> MetricFamily {
     let now: Int64 = SystemTime.wallNanoseconds / 1_000_000_000
     let notices: [Martletpb.CertificateNotice] = await reporter?.clientCertificates(now: now) ?? []
     var users: Set<String> = []
     let mostUrgent = notices.filter { users.insert($0.user).inserted }
-    let samples = mostUrgent.prefix(Self.certificateUsersMax).flatMap {
-      $0.expires.labeled(["state": ClientCertificateState($0, now: now).rawValue, "user": $0.user])
+    var states: Set<ClientCertificateState> = []
+    let samples = mostUrgent.prefix(Self.certificateUsersMax).flatMap { notice -> [MetricSample] in
+      let state = ClientCertificateState(notice, now: now)
+      if hidingNames, !states.insert(state).inserted { return [] }
+      let user: String = hidingNames ? Self.hiddenName : notice.user
+      return notice.expires.labeled(["state": state.rawValue, "user": user])
     }
     return .gauge("martlet_client_certificate_expiry_timestamp_seconds", samples)
       .help(
@@ -174,13 +184,13 @@ struct MemberCollector: Sendable {
         .help("Number of open read transactions on the store's file."),
       .histogram("etcd_snap_fsync_duration_seconds", member.metrics.commitDurations.current)
         .help("Same as etcd_disk_backend_commit_duration_seconds."),
-    ] + shortageFamilies
+    ]
   }
 
   /// Details of the space usage, while most of the quota is used.
-  private var shortageFamilies: [MetricFamily] {
+  private func shortageFamilies(hidingNames: Bool) -> [MetricFamily] {
     guard let shortage = member.space.shortage else { return [] }
-    let prefixes = shortage.prefixes.flatMap { space in
+    let prefixes = (hidingNames ? [] : shortage.prefixes).flatMap { space in
       let prefix = String(decoding: space.prefix, as: UTF8.self)
       return space.live.labeled(["kind": "live", "prefix": prefix])
         + space.history.labeled(["kind": "history", "prefix": prefix])

@@ -10,10 +10,10 @@ struct MetricsPage: Sendable {
   let collector: MemberCollector
   let v2Counters: @Sendable () -> V2Counters
 
-  func text() async -> String {
+  func text(forClients: Bool) async -> String {
     // The member's metrics come first, so that they take precedence over others of the same name.
     var families = recorded.registry.gather()
-    families += await collector.families()
+    families += await collector.families(forClients: forClients)
     families += collector.member.standby?.metricFamilies ?? []
     families += v2Counters().metricFamilies
     families += ProcessMetrics.families()

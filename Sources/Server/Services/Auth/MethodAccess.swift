@@ -75,7 +75,7 @@ enum MethodAccess {
     "/etcdserverpb.Auth/RoleGet": .account,
     "/martletpb.History/RevisionAt": .user,
     "/martletpb.History/DescribeChanges": .user,
-    // Without keys, the service requires root.
+    // Users other than root get only the limits that concern them.
     "/martletpb.Limits/ListLimits": .user,
     "/martletpb.Members/List": .user,
     // It reveals no more than AuthStatus.
