@@ -68,7 +68,10 @@ extension WatchHub {
       let isMeant =
         audience.isEmpty ? !flags.contains(.unsynced) : !flags.isDisjoint(with: audience)
       if isMeant {
-        if isAlone || table[slot].next > firstMain {
+        if !audience.isEmpty, !isWritable(slot) {
+          // Of a thousand watches that catch up on one stream, few may get a turn. The others need no encoded events.
+          leaveRest(from: max(firstMain, table[slot].next), of: slot)
+        } else if isAlone || table[slot].next > firstMain {
           sendUnshared(firstHit, of: block, to: slot)
         } else {
           sendShared(firstHit, of: block, to: slot)
