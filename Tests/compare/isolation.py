@@ -2,10 +2,14 @@
 
 The other team must keep its undo, get no error, and keep its p99 within twice that of a quiet cluster. Otherwise the exit status is 1.
 A smoke run does not judge the p99.
+
+The misbehaving clients get only the processor time that the members leave. On machines of their own, they would take none.
 """
 
 import argparse
 import collections
+import concurrent.futures
+import os
 import pathlib
 import resource
 import statistics
@@ -36,6 +40,14 @@ FULL = {"seconds": 10, "rounds": 3, "keys": 100_000, "threads": 4, "scale": 1_00
 FLAGS = ["--bcrypt-cost=4", "--quota-backend-bytes=60000000", "--auto-compaction-mode=space", "--auto-compaction-retention=24h"]
 RATE = 200
 RATIO_MAX = 2
+# Its thread keeps the normal priority, which the measuring client inherits.
+FOREGROUND = concurrent.futures.ThreadPoolExecutor(1)
+
+
+def yield_the_processors() -> None:
+    """This thread, and all that it starts later, such as gRPC's, run only while a processor is idle."""
+    FOREGROUND.submit(lambda: None).result()
+    os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
 
 
 def measure(member: harness.Member, folder: pathlib.Path, seconds: int) -> tuple[float, int]:
@@ -49,9 +61,9 @@ def measure(member: harness.Member, folder: pathlib.Path, seconds: int) -> tuple
         return sum(pair.version for pair in quiet.get("quiet/measured").kvs)
     before = version()
     headers = ["content-type: application/grpc", "te: trailers", f"token: {quiet.metadata[0][1]}"]
-    subprocess.run(["h2load", "-t1", "-c1", "-m8", f"--rps={RATE}", f"-n{RATE * seconds}", f"-d{body}", f"--log-file={log}",
-                    *(f"-H{header}" for header in headers), f"http://{member.endpoint}/etcdserverpb.KV/Put"],
-                   check=True, stdout=subprocess.DEVNULL, timeout=300)
+    command = ["h2load", "-t1", "-c1", "-m8", f"--rps={RATE}", f"-n{RATE * seconds}", f"-d{body}", f"--log-file={log}",
+               *(f"-H{header}" for header in headers), f"http://{member.endpoint}/etcdserverpb.KV/Put"]
+    FOREGROUND.submit(subprocess.run, command, check=True, stdout=subprocess.DEVNULL, timeout=300).result()
     latencies = sorted(int(line.split()[2]) for line in log.read_text().splitlines())
     return latencies[len(latencies) * 99 // 100] / 1000, RATE * seconds - (version() - before)
 
@@ -81,6 +93,8 @@ def main() -> None:
     sizes = SMOKE if is_smoke else FULL
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with tempfile.TemporaryDirectory() as name, harness.Cluster("martlet", 3, FLAGS) as cluster:
+        if not is_smoke:
+            yield_the_processors()
         folder = pathlib.Path(name)
         generate_stubs(folder)
         member = cluster.leader()

@@ -14,7 +14,9 @@ import Testing
     let assessment = Assessment(ClusterView("a") { $0.limits = limits })
     #expect(assessment.health == .healthy)
     #expect(
-      assessment.problems.map(\.summary) == [#"prefix:a "b"\#u{fffd} uses 90 % of its limit of keys"#]
+      assessment.problems.map(\.summary) == [
+        #"prefix:a "b"\#u{fffd} uses 90 % of its limit of keys"#
+      ]
     )
     #expect(
       assessment.commands == [

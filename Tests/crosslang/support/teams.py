@@ -62,10 +62,16 @@ class Misbehaviour:
         self._repeat(lambda: put(self.session, "noisy/large", value))
 
     def lists(self) -> None:
-        # The response is not decoded, because that would take the processors from the members.
-        call = self.session.channel.unary_unary("/etcdserverpb.KV/Range", self.session.pb.RangeRequest.SerializeToString)
         request = self.session.pb.RangeRequest(key=b"noisy/list/", range_end=b"noisy/list0")
-        self._repeat(lambda: self.session.call(call, request))
+        with grpc.insecure_channel(self.member.endpoint, [("grpc.max_receive_message_length", -1)]) as channel:
+            # The response is not decoded, because that would take the processors from the members.
+            call = channel.unary_unary("/etcdserverpb.KV/Range", self.session.pb.RangeRequest.SerializeToString)
+            self._repeat(lambda: self.session.call(call, request))
+
+    def deletes(self) -> None:
+        """Each has a long key, and finds nothing to delete."""
+        request = self.session.pb.DeleteRangeRequest(key=b"noisy/" + os.urandom(100_000))
+        self._repeat(lambda: self.session.call(self.session.kv.DeleteRange, request))
 
     def leases(self) -> None:
         grant = self.session.stubs.LeaseStub(self.session.channel).LeaseGrant
@@ -102,7 +108,7 @@ class Misbehaviour:
             self._repeat(request)
 
 
-WAYS = ("rewrites", "lists", "leases", "watches", "connections")
+WAYS = ("rewrites", "lists", "deletes", "leases", "watches", "connections")
 
 
 @contextlib.contextmanager
