@@ -53,12 +53,12 @@ package struct ClusterSurvey: Sendable {
   }
 
   private func assessOnce() async -> Assessment {
-    let results = try? await Concurrency.map(connections, atOnce: .max) { endpoint, connection in
+    let results = await Concurrency.map(connections, atOnce: .max) { endpoint, connection in
       let first = EndpointResult(endpoint, await Self.examine(endpoint, connection))
       return [first] + (await Self.probeBehindGateway(first, connection))
     }
     return Assessment(
-      results?.flatMap { $0 } ?? [],
+      results.flatMap { $0 },
       certificate: connections.first?.connection.client.ownCertificate,
       now: SystemTime.wallNanoseconds / 1_000_000_000
     )
