@@ -3,15 +3,19 @@
 import concurrent.futures
 import json
 import os
+import pathlib
 import re
 import subprocess
 import time
+import urllib.request
 
+import backups
 import grpc
 import pytest
 from cluster_load import eventually
-from harness import STEADY, Cluster, Member, etcd_program, etcdctl
+from harness import STEADY, Cluster, Member, etcd_program, etcdctl, free_port
 from member_tools import fail, martletctl, succeed, tool
+from support import go
 from support.load_clients import top
 from support.releases import run_release
 from support.sessions import Session, refusal
@@ -117,6 +121,55 @@ def test_history_and_usage_of_keys_around_a_compacted_prefix(member):
     eventually("the usage after the last compaction", counts_the_versions_that_are_left)
 
 
+def test_a_wider_watch_fails_only_for_the_removed_revisions(member):
+    limit(member, "set --prefix=noisy/ --bytes=1MB")
+    root = Session(member, "root")
+    first = root.put("quiet/first")
+
+    def watch(key: bytes, end: bytes, revision: int):
+        request = root.pb.WatchRequest(create_request={"key": key, "range_end": end, "start_revision": revision})
+        responses = root.call(root.stubs.WatchStub(root.channel).Watch, iter([request]))
+        response = next(response for response in responses if response.events or response.canceled)
+        responses.cancel()
+        return response
+    rewrite(member)
+    assert watch(b"quiet/", b"quiet0", first).events[0].kv.mod_revision == first
+
+    def resumes_at_the_reported_revision() -> bool:
+        oldest = watch(b"\0", b"\0", first).compact_revision
+        assert oldest > first
+        return [event.kv.mod_revision for event in watch(b"\0", b"\0", oldest).events[:1]] == [oldest]
+    eventually("the watch after the last compaction", resumes_at_the_reported_revision)
+
+
+@pytest.mark.exhaustive
+def test_the_backup_and_a_standby_follow_the_compaction_of_a_prefix(stubs, tmp_path):
+    url, folder = f"file://{tmp_path}/backup", tmp_path / "backup"
+    folder.mkdir()
+    restored, standby = Member("martlet", FLAGS), Member("martlet", [*FLAGS, f"--standby-of={url}"])
+    try:
+        with Member("martlet", [*FLAGS, *SPACE, f"--backup-url={url}"]) as member:
+            add_teams(member)
+            limit(member, "set --prefix=noisy/ --bytes=1MB")
+            put(Session(member, "noisy"), "noisy/large", b"old")
+            put(Session(member, "quiet"), "quiet/key", b"old")
+            early = backups.wait_for_backup(member, folder, *ROOT)
+            standby.start(wait=False)
+            put(Session(member, "quiet"), "quiet/key", b"new")
+            rewrite(member)
+            last = backups.wait_for_backup(member, folder, *ROOT)
+            eventually("the standby", lambda: backups.revision(standby, *ROOT, "--consistency=s") == last)
+            for server in (member, standby):
+                assert "has been compacted" in old_value(server, "noisy/large", early, *ROOT, "--consistency=s").stderr
+                assert old_value(server, "quiet/key", early, *ROOT, "--consistency=s").stdout == "old\n"
+        backups.backup("verify", f"--from={url}")
+        backups.restore(restored, url, f"--rev={early}")
+        assert old_value(restored.start(), "noisy/large", 0, *ROOT).stdout == "old\n"
+    finally:
+        restored.close()
+        standby.close()
+
+
 @pytest.mark.exhaustive
 def test_members_agree_about_compacted_prefixes_and_leases(stubs):
     with Cluster("martlet", flags=[*FLAGS, *SPACE, "--snapshot-count=5", "--snapshot-catchup-entries=1"]) as cluster:
@@ -202,30 +255,59 @@ def test_bytes_written_are_limited(member):
     noisy.put("noisy/small")
 
 
-@pytest.mark.parametrize("rate", ["write-rate", "read-rate"])
-def test_large_deletes_pass_but_wait_for_the_rate(member, rate):
+def guarded_delete(session: Session, key: bytes):
+    """Kubernetes' form of a delete. Its comparison fails, so it reads the key."""
+    return session.call(session.kv.Txn, session.pb.TxnRequest(
+        compare=[{"key": key, "target": "MOD", "mod_revision": 1}],
+        success=[{"request_delete_range": {"key": key}}], failure=[{"request_range": {"key": key}}]))
+
+
+def delete(session: Session, key: bytes) -> int:
+    return session.call(session.kv.DeleteRange, session.pb.DeleteRangeRequest(key=key)).deleted
+
+
+def test_deletes_cannot_write_beyond_their_allowance(member):
+    limit(member, "set --role=noisy --write-rate=10")
     noisy = Session(member, "noisy")
     put(noisy, "noisy/large", bytes(20_000))
-    limit(member, f"set --role=noisy --{rate}=10")
-    key = b"noisy/" + b"k" * 20_000 if rate == "write-rate" else b"noisy/large"
-    request = noisy.pb.TxnRequest(
-        compare=[{"key": key, "target": "MOD", "mod_revision": 1}],
-        success=[{"request_delete_range": {"key": key}}], failure=[{"request_range": {"key": key}}])
-    first = noisy.call(noisy.kv.Txn, request)
-    assert not first.succeeded
-    # A stall can only lengthen the wait.
-    start = time.monotonic()
-    assert noisy.call(noisy.kv.Txn, request).responses == first.responses
-    assert time.monotonic() - start > 0.9
-    assert noisy.call(noisy.kv.DeleteRange, noisy.pb.DeleteRangeRequest(key=b"noisy/large")).deleted == 1
+    assert not guarded_delete(noisy, b"noisy/" + b"k" * 20_000).succeeded
+    assert rejection(lambda: delete(noisy, b"noisy/large")) == "role:noisy allows 10 bytes written per second"
+    assert noisy.get("noisy/large").count == 1
     # The bytes have left the window in which the rate is measured, but are not repaid.
-    eventually("a use of 100 %", lambda: listed(member, "noisy")["role:noisy"]["used"][rate.replace("-", "_")] == 10)
+    eventually("a use of 100 %", lambda: listed(member, "noisy")["role:noisy"]["used"]["write_rate"] == 10)
 
 
-def test_a_limit_of_leases_reserves_them_for_the_role(member):
-    for words in ("user add colleague:colleague", "user grant-role colleague quiet"):
+@pytest.mark.tools
+def test_a_flood_of_small_deletes_counts_towards_the_rate(member):
+    limit(member, "set --role=noisy --rate=1 --write-rate=1GB")
+    noisy = Session(member, "noisy")
+    assert [delete(noisy, b"noisy/none") for _ in range(50)] == [0] * 50
+    body = pathlib.Path(member.directory, "body")
+    request = noisy.pb.DeleteRangeRequest(key=b"noisy/none").SerializeToString()
+    body.write_bytes(bytes(1) + len(request).to_bytes(4, "big") + request)
+
+    def flood() -> int:
+        headers = ["content-type: application/grpc", "te: trailers", f"token: {noisy.metadata[0][1]}"]
+        subprocess.run(["h2load", "-c8", "-m250", "-n2000", f"-d{body}", *(f"-H{header}" for header in headers),
+                        f"http://{member.endpoint}/etcdserverpb.KV/DeleteRange"], check=True, capture_output=True, timeout=120)
+        return listed(member, "noisy")["role:noisy"]["rejections"]
+    eventually("rejected deletes", flood)
+
+
+def test_deletes_cannot_read_beyond_the_bytes_read(member):
+    noisy = Session(member, "noisy")
+    put(noisy, "noisy/large", bytes(20_000))
+    limit(member, "set --role=noisy --read-rate=10")
+    assert guarded_delete(noisy, b"noisy/large").responses[0].response_range.count == 1
+    assert rejection(lambda: guarded_delete(noisy, b"noisy/large")) == "role:noisy allows 10 bytes read per second"
+    assert delete(noisy, b"noisy/large") == 1
+
+
+def test_a_lease_is_protected_from_other_teams(member):
+    for words in ("user add colleague:colleague", "user grant-role colleague quiet", "user add broker:broker",
+                  "role grant-permission quiet --prefix readwrite both/", "role grant-permission noisy --prefix readwrite both/"):
         succeed(member, *ROOT, *words.split())
-    quiet, colleague, noisy, root = (Session(member, user) for user in ("quiet", "colleague", "noisy", "root"))
+    quiet, colleague, noisy, broker, root = (Session(member, user) for user in ("quiet", "colleague", "noisy", "broker", "root"))
 
     def revoke(session: Session, lease: int) -> None:
         session.call(session.stubs.LeaseStub(session.channel).LeaseRevoke, session.pb.LeaseRevokeRequest(ID=lease))
@@ -234,18 +316,31 @@ def test_a_limit_of_leases_reserves_them_for_the_role(member):
         session.put(key, lease)
         revoke(session, lease)
 
-    limit(member, "set --user=quiet --leases=10")
-    share(grant(quiet), noisy, "noisy/a")
     lease = grant(quiet)
-    limit(member, "set --role=quiet --leases=10")
-    attach = noisy.pb.TxnRequest(success=[{"request_put": {"key": b"noisy/a", "lease": lease}}])
+    nested = {"request_txn": {"success": [{"request_put": {"key": b"noisy/a", "lease": lease}}]}}
+    attach = noisy.pb.TxnRequest(failure=[nested])
     for call in (lambda: noisy.put("noisy/a", lease), lambda: noisy.call(noisy.kv.Txn, attach), lambda: revoke(noisy, lease)):
         assert refusal(call).code() == grpc.StatusCode.PERMISSION_DENIED
     share(lease, quiet, "quiet/a")
+    share(grant(quiet), noisy, "both/a")
     share(grant(quiet), colleague, "quiet/a")
+    revoke(colleague, grant(quiet))
     share(grant(quiet), root, "other")
     share(grant(root), quiet, "quiet/a")
-    share(grant(noisy), quiet, "quiet/a")
+    share(grant(broker), quiet, "quiet/a")
+
+
+@pytest.mark.tools
+def test_etcds_client_returns_the_rejections_and_works_afterwards(member, tmp_path):
+    program = go.build(pathlib.Path(__file__).with_name("rejections.go"), tmp_path)
+    limit(member, "set --role=noisy --read-rate=1kB --write-rate=1kB --leases=2")
+    with subprocess.Popen([program, member.endpoint], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
+        errors = [client.stdout.readline().rstrip() for _ in range(4)]
+        assert errors == [f"{call} ResourceExhausted {EXCEEDED}role:noisy allows {allowance}" for call, allowance in (
+            ("grant", "2 leases"), ("session", "2 leases"), ("put", "1000 bytes written per second"), ("get", "1000 bytes read per second"))]
+        assert listed(member, "noisy")["role:noisy"]["rejections"] == 4, "the client has repeated a request"
+        limit(member, "set --role=noisy --read-rate=10MB --write-rate=1MB")
+        assert client.communicate("\n", timeout=120)[0] == "done\n" and client.returncode == 0
 
 
 def test_only_one_of_concurrent_lists_exceeds_the_bytes_read(member):
@@ -259,6 +354,15 @@ def test_only_one_of_concurrent_lists_exceeds_the_bytes_read(member):
     noisy.put("noisy/a")
     assert Session(member, "quiet").get("quiet/a").count == 0
     assert listed(member, "noisy")["user:noisy"]["rejections"] == 8
+
+
+def test_a_sorted_list_counts_the_keys_that_it_visits(member):
+    noisy = Session(member, "noisy")
+    fill(noisy, "noisy/list/", 2000)
+    limit(member, "set --user=noisy --read-rate=200")
+    request = noisy.pb.RangeRequest(key=b"noisy/list/", range_end=b"noisy/list0", limit=1, sort_target="MOD", sort_order="DESCEND")
+    assert noisy.call(noisy.kv.Range, request).ByteSize() < 200
+    assert rejection(lambda: noisy.get("noisy/a")) == "user:noisy allows 200 bytes read per second"
 
 
 def test_events_wait_for_the_bytes_read_and_none_is_lost(member):
@@ -293,9 +397,34 @@ def test_a_team_sees_its_own_limits_and_its_trouble_is_only_a_note(member):
     fail(member, "role name not found", *ROOT, "limit", "set", "--role=nobody", "--rate=1")
 
     Session(member, "noisy").put("noisy/only")
-    operator = Operator(member, "--user=quiet:quiet", *ROOT[1:])
+    operator = Operator(member, "--user=noisy:noisy", *ROOT[1:])
     assert operator.wait_for_code("limit-nearly-reached")["severity"] == "note"
     operator.wait_until_healthy()
+    assert "noisy" not in martletctl(member, "--user=quiet:quiet", *ROOT[1:], "status").stdout
+
+
+def test_only_the_metrics_port_names_the_teams(stubs):
+    def samples(url: str) -> set[str]:
+        with urllib.request.urlopen(f"{url}/metrics", timeout=60) as page:
+            return set(re.findall(r"^(?:martlet_limit_(?:used|rej)|.*noisy|.*quiet).*", page.read().decode(), re.MULTILINE))
+
+    metrics_url = f"http://127.0.0.1:{free_port()}"
+    with Member("martlet", [*FLAGS, f"--listen-metrics-urls={metrics_url}"]) as member:
+        add_teams(member)
+        limit(member, "set --role=noisy --leases=5")
+        for team, keys, puts in (("noisy", 1, 1), ("quiet", 4, 2)):
+            limit(member, f"set --prefix={team}/ --keys={keys}")
+            fill(Session(member, team), f"{team}/", puts)
+            rejection(lambda t=team: fill(Session(member, t), f"{t}/", 9))
+        assert samples(f"http://{member.endpoint}") == {
+            'martlet_limit_used{limit="prefix:(hidden)",resource="keys"} 1',
+            'martlet_limit_rejections_total{limit="prefix:(hidden)",resource="keys"} 2',
+            'martlet_limit_used{limit="role:(hidden)",resource="leases"} 0',
+            'martlet_limit_rejections_total{limit="role:(hidden)",resource="leases"} 0'}
+        named = 'martlet_limit_used{limit="prefix:quiet/",resource="keys"} 2'
+        assert named in samples(metrics_url)
+        succeed(member, *ROOT, "auth", "disable")
+        assert named in samples(f"http://{member.endpoint}")
 
 
 def test_new_limits_wait_for_the_level(stubs):
