@@ -38,6 +38,12 @@ def named_leases(outcome: Outcome) -> list:
             if lease != {"ID": "chosen"}]
 
 
+def omits_leases(call: Call, ours: Outcome, theirs: Outcome) -> bool:
+    """Whether the user without the root role gets only some of the leases."""
+    return (call.method.name == "LeaseLeases" and call.user == "alice" and ours.succeeded
+            and all(lease in named_leases(theirs) for lease in named_leases(ours)))
+
+
 def is_without_lease(call: Call) -> bool:
     """Whether a leader speaks or resigns and names no lease."""
     return call.method.name in ("Proclaim", "Resign") and not call.messages[0].leader.lease
@@ -73,7 +79,7 @@ DIFFERENCES = [
         "`Compact`, leases, members, `Status`, `Alarm`, `MoveLeader`, `Downgrade` without permission",
         "served up to 3.5.27", "rejected", "a security fix in later releases",
         lambda call, ours, theirs: (call.method.name in UNGUARDED and is_refused(ours)
-                                    and not is_refused(theirs))),
+                                    and not is_refused(theirs) or omits_leases(call, ours, theirs))),
     Difference(
         "a from-key watch by a user who can read only the start key", "also reports other keys",
         "rejected", "a security fix in later releases",

@@ -35,7 +35,7 @@ def test_peer_connections_leave_from_the_advertised_address(tmp_path, gate):
 
 
 @pytest.mark.parametrize("size", [1, 2])
-def test_a_user_who_may_read_all_leased_keys_lists_the_leases(size):
+def test_a_user_lists_the_leases_whose_keys_it_may_read(size):
     with Cluster("martlet", size, ["--bcrypt-cost=4"]) as cluster:
         member = cluster.members[0]
         for command in ("put app/a v --ttl=600", "user add root:r", "user grant-role root root", "user add app:a", "role add app",
@@ -43,10 +43,10 @@ def test_a_user_who_may_read_all_leased_keys_lists_the_leases(size):
             succeed(member, *command.split())
         assert "found 1 leases" in succeed(member, "--user=app:a", "lease", "list").stdout
         succeed(member, "--user=root:r", "put", "other", "v", "--ttl=600")
-        assert "permission denied" in etcdctl(member, "--user=app:a", "lease", "list", check=False).stderr
+        assert "found 1 leases" in etcdctl(member, "--user=app:a", "lease", "list").stdout
 
 
-def test_a_team_does_not_learn_the_unprotected_leases_of_another():
+def test_a_team_does_not_learn_the_leases_of_another():
     with Cluster("martlet", 1, ["--bcrypt-cost=4"]) as cluster:
         member = cluster.members[0]
         add_teams(member)
@@ -63,8 +63,9 @@ def test_a_team_does_not_learn_the_unprotected_leases_of_another():
         assert listed("noisy") == {noisy, root}
         assert listed("colleague") == {quiet, root}
         assert listed("root") == {quiet, noisy, root}
-        run("root", "role grant-permission noisy --prefix read quiet/")
         run("quiet", f"put quiet/a v --lease={quiet}")
+        assert listed("noisy") == {noisy, root}
+        run("root", "role grant-permission noisy --prefix read quiet/")
         assert listed("noisy") == {quiet, noisy, root}
 
 

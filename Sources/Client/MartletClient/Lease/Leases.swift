@@ -139,7 +139,8 @@ public struct Leases: Sendable {
     )
   }
 
-  /// Returns the IDs of all leases in the cluster. The user must be allowed to read all leased keys.
+  /// Returns the IDs of the leases in the cluster. For a user without the root role, Martlet omits those with a key that the user may not
+  /// read, and those of other teams without keys; etcd fails if there is such a key.
   public func list() async throws(ClientError) -> [LeaseID] {
     let response = try await scope.call("Lease/LeaseLeases", .read) {
       attempt async throws(RPCError) in

@@ -57,25 +57,27 @@ extension UserAccess {
     _ context: ApplyContext,
     leases: LeaseRegistry,
     store: Store,
-    limits: LimitScopes
+    owners: inout LeaseOwners
   ) -> Bool {
     let name: UnsafeRawBufferPointer = request.username
     let leaseKeys: UserAccess.LeaseKeys = { lease, ranges in
-      if limits.reserves(lease, in: leases, against: name, roles: roles) { return false }
-      return leases.allKeys(of: lease, areIn: ranges) { store.noteSteps($0) }
+      leases.allKeys(of: lease, areIn: ranges) { store.noteSteps($0) }
     }
     switch operation {
     case .put:
       let put: Etcdserverpb.PutRequest.View? = context.decode(request)
-      return put.map { permits($0, leaseKeys) } ?? true
+      return put.map { permits($0, leaseKeys) && owners.accepts($0, by: name, in: leases) } ?? true
     case .deleteRange:
       let delete: Etcdserverpb.DeleteRangeRequest.View? = context.decode(request)
       return delete.map { permits($0) } ?? true
     case .txn:
       let txn: Etcdserverpb.TxnRequest.View? = context.decode(request)
-      return txn.map { permits($0, leaseKeys) } ?? true
+      return txn.map { permits($0, leaseKeys) && owners.accepts($0, by: name, in: leases) } ?? true
     case .leaseRevoke:
       let revoke: Etcdserverpb.LeaseRevokeRequest.View? = context.decode(request)
+      if let revoke, owners.reserves(LeaseID(revoke.id), in: leases, against: self) {
+        return false
+      }
       return revoke.map { permitsWriting(keysOf: LeaseID($0.id), leaseKeys) } ?? true
     default:
       return false

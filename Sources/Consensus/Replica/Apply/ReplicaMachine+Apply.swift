@@ -152,7 +152,7 @@ extension ReplicaMachine {
           context,
           leases: leases,
           store: store,
-          limits: publisher.limits
+          owners: &publisher.leaseOwners
         )
       else {
         throw .permissionDenied

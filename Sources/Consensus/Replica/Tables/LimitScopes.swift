@@ -1,5 +1,4 @@
 package import MartletAuth
-import MartletBase
 package import MartletLease
 package import MartletMVCC
 package import MartletProto
@@ -27,26 +26,9 @@ package struct LimitScopes {
   package mutating func users(of limit: Martletpb.Limit) -> [UserKey] {
     guard limit.subject == .role else { return [UserKey(limit.name)] }
     if let known = usersByRole[limit.name] { return known }
-    let users: [UserKey] = auth.users.filter { $0.roles.contains(limit.name) }
-      .map { UserKey($0.name) }
+    let users: [UserKey] = auth.users(withRole: limit.name).map { UserKey($0) }
     usersByRole[limit.name] = users
     return users
-  }
-
-  /// Whether a user with `roles` may neither attach keys to a lease nor revoke it. A role with a limit of leases reserves those of
-  /// its users. Without such a limit, only its keys protect a lease, as in etcd, where unrelated users may share one.
-  func reserves(
-    _ lease: LeaseID,
-    in leases: LeaseRegistry,
-    against name: UnsafeRawBufferPointer,
-    roles: [AuthName]
-  ) -> Bool {
-    guard table.limitsLeases, let key = leases.stored(lease)?.owner, key != .none,
-      key != UserKey(name), let owner = auth.users.first(where: { UserKey($0.name) == key })
-    else { return false }
-    let reserving: [Martletpb.Limit] = table.limits(ofUser: owner.name, roles: owner.roles)
-      .filter { $0.subject == .role && $0.leases > 0 }
-    return !reserving.isEmpty && !reserving.contains { roles.contains($0.name) }
   }
 
   /// The limit that allows the user no further lease; nil if there is none.

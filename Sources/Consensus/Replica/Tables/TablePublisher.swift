@@ -8,11 +8,13 @@ struct TablePublisher {
   var access: AccessChecker
   /// Mutable for the same reason.
   var limits: LimitScopes
+  var leaseOwners: LeaseOwners
   private var version: Int
 
   init(_ tables: ReplicatedTables) {
     access = AccessChecker(tables.auth)
     limits = LimitScopes(tables.limits, tables.auth)
+    leaseOwners = LeaseOwners(tables.auth)
     version = tables.version
   }
 
@@ -23,6 +25,7 @@ struct TablePublisher {
     assert(tables.findFault() == nil, tables.findFault() ?? "")
     access.update(tables.auth)
     limits = LimitScopes(tables.limits, tables.auth)
+    leaseOwners = LeaseOwners(tables.auth)
     tablesChanged(tables)
   }
 }

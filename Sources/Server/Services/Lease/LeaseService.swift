@@ -135,7 +135,7 @@ final class LeaseKeepingService: LeaseService, @unchecked Sendable {
       return true
     }
     guard let stamp else { return }
-    // The reader pool checks the permission, because that visits all leases.
+    // The reader pool selects the leases that a user may see, because that visits all leases.
     let list = ReadRequest.leaseList(restricted)
     let needsConfirmation: Bool = loop.shared.status.needsReadConfirmation
     // Without a leader the response has the leases that are known here, which is better than none.

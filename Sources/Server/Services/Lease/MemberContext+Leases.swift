@@ -4,6 +4,7 @@ import MartletLease
 import MartletMVCC
 import MartletMember
 import MartletProto
+import MartletReplica
 
 /// A request for the times of a lease.
 struct LeaseQuery: Sendable {
@@ -67,18 +68,12 @@ extension MemberContext {
     }
   }
 
-  /// Omits the leases without keys of users who have only other roles, none of them root. Only its keys protect a lease, so
-  /// whoever knows the ID of such a one can revoke it, or attach a key that keeps its owner from renewing it.
+  /// Omits the leases with a key that the user may not read, and those without keys that belong to another team.
   private func listedLeases(for user: UserAccess) -> [LeaseID] {
-    let roles = Set<AuthName>(user.roles)
-    var strangers: Set<UserKey> = []
-    for other in auth.current.users where !other.isRoot && !other.roles.isEmpty {
-      if roles.isDisjoint(with: other.roles) { strangers.insert(UserKey(other.name)) }
-    }
+    var owners = LeaseOwners(auth.current)
     return leases.all().filter { lease in
-      guard let owner = leases.stored(lease)?.owner else { return false }
-      let isEmpty: Bool = leases.allKeysSatisfy(of: lease) { _ in false }
-      return !isEmpty || !strangers.contains(owner)
+      user.permitsReading(keysOf: lease) { leases.allKeys(of: $0, areIn: $1) }
+        && !owners.reserves(lease, in: leases, against: user)
     }
   }
 }

@@ -18,7 +18,7 @@ enum ReadRequest: Sendable {
   case memberList
   /// With the times of the lease, which are nil if it does not exist.
   case leaseTimes(LeaseQuery, LeaseTimes?)
-  /// With a user who must be allowed to read all leased keys.
+  /// With the user whose permissions select the leases; nil for all.
   case leaseList(UserAccess?)
   /// Answered by this closure, on the event loop.
   case onLoop(@Sendable (ServerCall) -> Void)
@@ -55,14 +55,6 @@ enum ReadRequest: Sendable {
     case .leaseTimes(let query, _) where query.withKeys: member.listedBytes(ofKeysOf: query.lease)
     case .leaseList: member.leases.count * MemberContext.listedItemBytes
     default: 0
-    }
-  }
-
-  /// The part of the permission check that is too long for an event loop.
-  func isPermitted(at member: MemberContext) -> Bool {
-    guard case .leaseList(let user?) = self else { return true }
-    return member.leases.all().allSatisfy { lease in
-      user.permitsReading(keysOf: lease) { member.leases.allKeys(of: $0, areIn: $1) }
     }
   }
 

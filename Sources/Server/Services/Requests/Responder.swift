@@ -148,9 +148,6 @@ final class Responder: @unchecked Sendable {
     let cancellation = cancellationFlag(of: id)
     let submitted = shared.readers.submitShort { _ in
       if cancellation.isSet { return }
-      guard request.isPermitted(at: shared) else {
-        return self.withPooledRead(id) { $0.finish(RPCStatus(.permissionDenied)) }
-      }
       let bytes: Int = request.answerBytes(at: shared)
       guard Self.hasMemory(for: bytes, shared.memory) else {
         let problem = "the member has too little free memory for a list of \(bytes) bytes"
