@@ -4,10 +4,19 @@ import Glibc
 package final class TextPattern {
   /// The compiled expression; nil when `text` is searched as it is.
   private var regex: UnsafeMutablePointer<regex_t>?
+  /// The same expression anchored at the start of a line, for long lines; nil if it needs or has no such form.
+  private var lineRegex: UnsafeMutablePointer<regex_t>?
+  /// The text with which every match of `regex` begins, if that is known.
+  private var beginning: TextPattern?
   private let text: [UInt8]
   private let ignoresCase: Bool
   /// Whether letters outside ASCII are folded before the search. Only a text with such letters needs it.
   private let foldsCase: Bool
+
+  /// In shorter lines, trying each start is faster than one pass, because most starts fail at their first byte.
+  private static let longLineBytes: Int = 1024
+  /// That also holds for a long line in which a match can begin at no more than this many places.
+  private static let fewStarts: Int = 4
 
   /// A literal text.
   package init(_ text: [UInt8], ignoresCase: Bool) {
@@ -20,10 +29,38 @@ package final class TextPattern {
   package convenience init(_ text: [UInt8], isRegex: Bool, ignoresCase: Bool) throws {
     self.init(text, ignoresCase: ignoresCase)
     guard isRegex else { return }
-    regex = try Self.compile(
-      foldsCase ? CaseFolding.nonASCII(text) : text,
-      ignoresCase: ignoresCase
-    )
+    let expression: [UInt8] = foldsCase ? CaseFolding.nonASCII(text) : text
+    regex = try Self.compile(expression, ignoresCase: ignoresCase)
+    lineRegex = Self.anchored(expression).flatMap {
+      try? Self.compile($0, ignoresCase: ignoresCase)
+    }
+    beginning = Self.literalBeginning(expression).map { TextPattern($0, ignoresCase: ignoresCase) }
+  }
+
+  private static func literalBeginning(_ expression: [UInt8]) -> [UInt8]? {
+    guard !expression.contains(UInt8(ascii: "|")) else { return nil }
+    var literal: ArraySlice<UInt8> = expression.prefix { !#"\.[()^$*+?{"#.utf8.contains($0) }
+    if let next = expression.dropFirst(literal.count).first, "*?{".utf8.contains(next) {
+      literal = literal.dropLast()
+    }
+    return literal.isEmpty ? nil : Array(literal)
+  }
+
+  /// glibc tries an expression at each byte, and one with a repetition can read to the end of the line each time. The anchored
+  /// form takes one pass. Its group would change the meaning of a back reference, or of a parenthesis that is not opened.
+  private static func anchored(_ expression: [UInt8]) -> [UInt8]? {
+    let digits: ClosedRange<UInt8> = UInt8(ascii: "1")...UInt8(ascii: "9")
+    let hasReference: Bool = zip(expression, expression.dropFirst()).contains {
+      $0 == UInt8(ascii: "\\") && digits.contains($1)
+    }
+    let repeats: Bool = ["*", "+", ",}"].contains { expression.contains(Array($0.utf8)) }
+    guard repeats, !hasReference else { return nil }
+    if let opened = try? compile(Array("(".utf8) + expression, ignoresCase: false) {
+      release(opened)
+      return nil
+    }
+    // A dot would not match the byte 0.
+    return Array("^[^\n]*(".utf8) + expression + Array(")".utf8)
   }
 
   private static func compile(
@@ -54,6 +91,11 @@ package final class TextPattern {
   }
 
   deinit {
+    Self.release(regex)
+    Self.release(lineRegex)
+  }
+
+  private static func release(_ regex: UnsafeMutablePointer<regex_t>?) {
     guard let regex else { return }
     regfree(regex)
     regex.deallocate()
@@ -67,7 +109,8 @@ package final class TextPattern {
     var lines: [ArraySlice<UInt8>] = []
     var place = 0
     let searched = foldsCase ? CaseFolding.nonASCII(bytes) : bytes
-    while place <= bytes.count, let match = firstMatch(inFolded: searched, from: place) {
+    let regex: UnsafeMutablePointer<regex_t>? = regex(for: searched)
+    while place <= bytes.count, let match = firstMatch(inFolded: searched, from: place, regex) {
       let start = bytes[..<match].lastIndex(of: lineEnd).map { $0 + 1 } ?? 0
       let end = bytes[match...].firstIndex(of: lineEnd) ?? bytes.count
       lines.append(bytes[start..<end])
@@ -76,12 +119,39 @@ package final class TextPattern {
     return lines
   }
 
-  /// Where the first match from `start` on begins.
-  package func firstMatch(in bytes: [UInt8], from start: Int = 0) -> Int? {
-    firstMatch(inFolded: foldsCase ? CaseFolding.nonASCII(bytes) : bytes, from: start)
+  /// Where the first match begins. For a regular expression, it may be the start of that line.
+  package func firstMatch(in bytes: [UInt8]) -> Int? {
+    let searched: [UInt8] = foldsCase ? CaseFolding.nonASCII(bytes) : bytes
+    return firstMatch(inFolded: searched, from: 0, regex(for: searched))
   }
 
-  private func firstMatch(inFolded bytes: [UInt8], from start: Int) -> Int? {
+  private func regex(for bytes: [UInt8]) -> UnsafeMutablePointer<regex_t>? {
+    guard let lineRegex else { return regex }
+    var start: Int = 0
+    while bytes.count - start > Self.longLineBytes {
+      let stretch: ArraySlice<UInt8> = bytes[start..<start + Self.longLineBytes]
+      guard let lineEnd = stretch.lastIndex(of: UInt8(ascii: "\n")) else {
+        return beginning?.isRare(in: bytes) == true ? regex : lineRegex
+      }
+      start = lineEnd + 1
+    }
+    return regex
+  }
+
+  private func isRare(in bytes: [UInt8]) -> Bool {
+    var start: Int = 0
+    for _ in 0...Self.fewStarts {
+      guard let place = firstMatch(inFolded: bytes, from: start, nil) else { return true }
+      start = place + 1
+    }
+    return false
+  }
+
+  private func firstMatch(
+    inFolded bytes: [UInt8],
+    from start: Int,
+    _ regex: UnsafeMutablePointer<regex_t>?
+  ) -> Int? {
     bytes.withUnsafeBytes { bytes in
       guard let base = bytes.baseAddress else { return nil }
       guard let regex else {
