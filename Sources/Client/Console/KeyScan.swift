@@ -70,7 +70,8 @@ struct KeyScan {
       var request =
         isFolder ? .prefix(prefix + name) : Etcdserverpb.RangeRequest(key: prefix + name)
       request.limit = sampleKeys
-      let sample = try await connection.range(request)
+      var reader: RangeReader<KeyFigures> = connection.reader(request)
+      let sample: KeyFigures = try await reader.next() ?? KeyFigures()
       return sample.contentBytes / max(1, sample.keyCount)
     }
   }

@@ -1,5 +1,6 @@
 import MartletClient
 import MartletProto
+import MartletRPC
 
 extension Connection {
   /// The keys at a revision, where 0 is the current one; nil for those that do not exist.
@@ -9,6 +10,31 @@ extension Connection {
     isKeysOnly: Bool = false
   ) async throws(ClientError) -> [Mvccpb.KeyValue?] {
     try await values(of: keys.map { ($0, revision) }[...], isKeysOnly: isKeysOnly)
+  }
+
+  /// Passes the items to `read` and its result to `body`. If a response to `read` would be too large, as when large values follow
+  /// small ones, it does so for a few items at a time. `read` must use the connection that it is given.
+  func inBoundedGroups<Item, Result>(
+    _ items: [Item],
+    read: ([Item], Connection) async throws -> Result,
+    _ body: ([Item], Result) async throws -> Void
+  ) async throws {
+    var rest: ArraySlice<Item> = items[...]
+    var size = PageSize(firstKeys: Int64(items.count), isKeysOnly: false)
+    while !rest.isEmpty {
+      let group: [Item] = Array(rest.prefix(Int(size.keys)))
+      var bounded: Connection = self
+      bounded.responseBytesMax = size.responseBytesMax
+      let result: Result
+      do {
+        result = try await read(group, bounded)
+      } catch let error as ClientError where error.kind == .messageTooLarge && size.keys > 1 {
+        size.shrink()
+        continue
+      }
+      try await body(group, result)
+      rest = rest.dropFirst(group.count)
+    }
   }
 
   /// Reads each key at its own revision, in as few transactions as the server allows.
@@ -38,9 +64,10 @@ extension Connection {
         return range
       }
     } catch {
-      guard error.code == .tooManyOperations || error.isTooLarge, requests.count > 1 else {
-        throw error
-      }
+      // The halves of a response would together exceed `responseBytesMax` too.
+      let isOverBound: Bool = error.kind == .messageTooLarge && responseBytesMax != .max
+      guard error.code == .tooManyOperations || error.isTooLarge, !isOverBound, requests.count > 1
+      else { throw error }
       let middle = requests.startIndex + requests.count / 2
       return try await ranges(requests[..<middle]) + ranges(requests[middle...])
     }

@@ -18,6 +18,8 @@ package struct Connection: Sendable {
   package var onOutage: (@Sendable (ClientError) -> Void)?
   /// If set, ranges omit all other keys; see `narrowed(to:in:)`. It has at least one key.
   package internal(set) var readable: PermittedKeys?
+  /// A larger response is not received, and fails its call with the kind `messageTooLarge`.
+  package var responseBytesMax: Int = .max
 
   package init(client: Client, timeout: Duration, standbyReads: StandbyReads? = nil) {
     self.standbyReads = standbyReads
@@ -65,14 +67,28 @@ package struct Connection: Sendable {
     at endpoint: String?
   ) async throws(ClientError) -> Response {
     do throws(ClientError) {
-      return try await client.call(method, request, isRead: isRead, at: endpoint, deadline: timeout)
+      return try await client.call(
+        method,
+        request,
+        isRead: isRead,
+        at: endpoint,
+        deadline: timeout,
+        responseBytesMax: responseBytesMax
+      )
     } catch {
       guard let standbyReads, error.kind == .readAtStandby,
         let repeated = StandbyReads.serializable(request)
       else { throw error }
       let standby = endpoint ?? error.endpoint
       standbyReads.noteRead(at: standby)
-      return try await client.call(method, repeated, isRead: true, at: standby, deadline: timeout)
+      return try await client.call(
+        method,
+        repeated,
+        isRead: true,
+        at: standby,
+        deadline: timeout,
+        responseBytesMax: responseBytesMax
+      )
     }
   }
 

@@ -66,15 +66,18 @@ package struct KeyCopy: Sendable {
     try await checkDestination(at: revision)
     var writer = StepWriter(connection)
     var steps: [StepWriter.Step] = []
+    var bytes: Int = 0
     func send(_ result: inout Result) async throws {
       defer { result.doneCount = writer.doneCount }
       for step in try await writer.write(steps) { try await retry(step, &writer, &result) }
       steps = []
+      bytes = 0
     }
     for try await pair in pairs(at: revision) {
       guard let old = pair.old else { continue }
       if let step = step(old, pair.new) { steps.append(step) } else { result.equalCount += 1 }
-      guard steps.count >= 64 else { continue }
+      bytes += old.value.count
+      guard steps.count >= 64 || bytes >= PageSize.bytesMax else { continue }
       try await send(&result)
       try progress(result)
     }

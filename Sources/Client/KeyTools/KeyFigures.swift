@@ -1,10 +1,11 @@
 package import MartletBase
+import MartletClient
 package import MartletProto
 
 /// A page of keys with the sizes of their values instead of the values.
 ///
 /// It is decoded without an allocation for each key, which makes reading a million keys twice as fast.
-package struct KeyFigures: KeyPage {
+package struct KeyFigures: RangePiece {
   struct Figure: Hashable, Sendable {
     /// Where the key ends in `names`. It begins where the one before it ends.
     var nameEnd: Int
@@ -19,11 +20,10 @@ package struct KeyFigures: KeyPage {
   private(set) var figures: [Figure] = []
   package private(set) var revision: Int64 = 0
   package var more = false
-  package private(set) var count: Int64 = 0
+  package var count: Int64 = 0
   package private(set) var contentBytes = 0
 
   package var keyCount: Int { figures.count }
-  package var firstKey: [UInt8]? { figures.isEmpty ? nil : Array(names[range(0)]) }
   package var lastKey: [UInt8]? { figures.isEmpty ? nil : Array(names[range(figures.count - 1)]) }
 
   /// Where a key lies in `names`.
@@ -38,10 +38,24 @@ package struct KeyFigures: KeyPage {
   package init() {}
 
   package init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
-    // The decoded message has pointers and lengths for each key besides the bytes.
-    let arena = Arena(bytesMax: Arena.defaultBytesMax + 4 * bytes.count)
+    let arena: Arena = Self.arena(for: bytes)
     defer { withExtendedLifetime(arena) {} }
-    let response = try Etcdserverpb.RangeResponse.View(decoding: bytes, in: arena)
+    add(try Etcdserverpb.RangeResponse.View(decoding: bytes, in: arena))
+  }
+
+  package init(decodingStreamed bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+    let arena: Arena = Self.arena(for: bytes)
+    defer { withExtendedLifetime(arena) {} }
+    let message = try Etcdserverpb.RangeStreamResponse.View(decoding: bytes, in: arena)
+    if let response = message.rangeResponse { add(response) }
+  }
+
+  /// The decoded message has pointers and lengths for each key besides the bytes.
+  private static func arena(for bytes: UnsafeRawBufferPointer) -> Arena {
+    Arena(bytesMax: Arena.defaultBytesMax + 4 * bytes.count)
+  }
+
+  private mutating func add(_ response: Etcdserverpb.RangeResponse.View) {
     revision = response.header?.revision ?? 0
     more = response.more
     count = response.count

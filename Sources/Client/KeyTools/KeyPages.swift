@@ -1,45 +1,17 @@
 import MartletBase
-import MartletClient
+package import MartletClient
 package import MartletProto
 
-/// The fields of a response that `KeyPages` needs to request the next page.
-package protocol KeyPage: Message {
-  /// The revision at which the page was read.
-  var revision: Int64 { get }
-  /// Whether there may be further keys in the range.
-  var more: Bool { get set }
-  /// How many keys the range has from this page on. For pages after the first, the count may be too
-  /// low.
-  var count: Int64 { get }
-  /// How many keys are on this page.
-  var keyCount: Int { get }
-  var firstKey: [UInt8]? { get }
-  var lastKey: [UInt8]? { get }
-  /// The size of the page's keys and values.
-  var contentBytes: Int { get }
-}
-
-extension Etcdserverpb.RangeResponse: KeyPage {
-  package var revision: Int64 { header?.revision ?? 0 }
-  package var keyCount: Int { kvs.count }
-  package var firstKey: [UInt8]? { kvs.first?.key }
-  package var lastKey: [UInt8]? { kvs.last?.key }
-  package var contentBytes: Int { kvs.reduce(0) { $0 + $1.key.count + $1.value.count } }
-}
-
-/// Reads a range of keys in pages, in the order of the keys and all as they were at one revision.
+/// The pieces of a `RangeReader` as a sequence. The next piece is read while the caller works on the last one.
 ///
-/// The next page is asked for while the caller works on the last one, and no more than these two are in
-/// memory. Throws `ClientError`, with code `compacted` when the revision is compacted on the way.
-package struct KeyPages<Page: KeyPage>: AsyncSequence, Sendable {
+/// Throws `ClientError`, with the code `compacted` if the revision is compacted before the end.
+package struct KeyPages<Page: RangePiece>: AsyncSequence, Sendable {
   package typealias Element = Page
 
   package let connection: Connection
   var request: Etcdserverpb.RangeRequest
-  /// The maximum number of keys on a page.
-  package var keysMax = KeyPageSize.keysMax
 
-  /// `request` is for all keys of the range; its limit is not used.
+  /// The limit of `request` bounds all pages together.
   package init(_ connection: Connection, _ request: Etcdserverpb.RangeRequest) {
     self.connection = connection
     self.request = request
@@ -51,97 +23,88 @@ package struct KeyPages<Page: KeyPage>: AsyncSequence, Sendable {
     request.revision = revision
   }
 
-  package func makeAsyncIterator() -> AsyncIterator { AsyncIterator(connection, request, keysMax) }
+  package func makeAsyncIterator() -> AsyncIterator {
+    AsyncIterator(unstarted: connection.reader(request))
+  }
 
   package struct AsyncIterator: AsyncIteratorProtocol {
-    private let connection: Connection
-    /// The request for the next page; nil when there is none.
-    private var request: Etcdserverpb.RangeRequest?
-    private var coming: PageFetch<Page>?
-    private var window: RangeWindow
-    private let keysMax: Int64
+    fileprivate var unstarted: RangeReader<Page>?
+    fileprivate var coming: Prefetch?
 
-    init(_ connection: Connection, _ request: Etcdserverpb.RangeRequest, _ keysMax: Int64) {
-      self.keysMax = keysMax
-      self.connection = connection
-      self.request = request
-      self.request?.limit = Swift.min(KeyPageSize.first, keysMax)
-      window = RangeWindow(from: request.key, to: request.rangeEnd)
-    }
-
-    /// The next page that has keys, or an empty first one.
     package mutating func next() async throws -> Page? {
-      var isFirst = coming == nil
-      while let request {
-        var page = try await (coming ?? PageFetch(connection, request)).page()
-        self.request = following(page, request)
-        coming = self.request.map { PageFetch(connection, $0) }
-        page.more = coming != nil
-        if isFirst || page.keyCount > 0 { return page }
-        isFirst = false
+      guard let fetch = coming ?? unstarted.map(Prefetch.init) else { return nil }
+      let (page, reader) = try await fetch.result()
+      unstarted = nil
+      coming = reader.position == nil ? nil : Prefetch(reader)
+      return page
+    }
+  }
+
+  /// The reading of one piece. It is cancelled when it is released.
+  fileprivate final class Prefetch: Sendable {
+    private let task: Task<(Page?, RangeReader<Page>), any Error>
+
+    init(_ reader: RangeReader<Page>) {
+      task = Task {
+        var advanced: RangeReader<Page> = reader
+        let page: Page? = try await advanced.next()
+        return (page, advanced)
       }
-      return nil
     }
 
-    /// The request for the page after `page`; nil when that was the last one.
-    private mutating func following(
-      _ page: Page,
-      _ request: Etcdserverpb.RangeRequest
-    ) -> Etcdserverpb.RangeRequest? {
-      var next = request
-      if next.revision == 0 { next.revision = page.revision }
-      if page.more, let first = page.firstKey, let last = page.lastKey {
-        next.key = last + [0]
-        next.limit = Swift.min(KeyPageSize.next(after: request.limit, page), keysMax)
-        if page.count > KeyPageSize.countedMax(next.limit) {
-          let depth = RangeWindow.sharedCount(first, last) + 1
-          next.rangeEnd = window.end(behind: last, depth: depth)
-        }
-      } else {
-        guard request.rangeEnd != window.end else { return nil }
-        next.key = request.rangeEnd
-        next.rangeEnd =
-          page.count > request.limit / 4
-          ? window.nextEnd(from: next.key) : window.widerEnd(from: next.key)
+    deinit { task.cancel() }
+
+    func result() async throws -> (Page?, RangeReader<Page>) {
+      try await withTaskCancellationHandler {
+        try await task.value
+      } onCancel: {
+        task.cancel()
       }
-      return next
     }
   }
 }
 
-/// How many keys a page has: as many as fit into a few megabytes.
-enum KeyPageSize {
-  static let first: Int64 = 500
-  private static let bytesWanted = 4 << 20
-  static let keysMax: Int64 = 65_536
-  private static let growthMax: Int64 = 8
-
-  static func next(after limit: Int64, _ page: some KeyPage) -> Int64 {
-    let fitting = Int64(page.keyCount * bytesWanted / max(1, page.contentBytes))
-    return max(1, min(fitting, limit * growthMax, keysMax))
+extension Connection: RangeSource {
+  /// If the connection is narrowed and the range has one readable part, the reader needs no narrowing, and can stream.
+  package func reader<Piece: RangePiece>(
+    _ request: Etcdserverpb.RangeRequest,
+    firstKeys: Int64 = PageSize.firstKeys,
+    skips: Bool = false
+  ) -> RangeReader<Piece> {
+    var source: Connection = self
+    var readRequest: Etcdserverpb.RangeRequest = request
+    if let parts = readable?.parts(of: request), parts.count == 1 {
+      source.readable = nil
+      readRequest = parts[0].request(like: request)
+    }
+    return RangeReader(source, readRequest, firstKeys: firstKeys, skips: skips)
   }
 
-  /// How many keys the server may count for a page with this limit before the range is divided.
-  static func countedMax(_ limit: Int64) -> Int64 { max(10_000, 4 * limit) }
-}
-
-/// A page that is being read. It is cancelled when it is no longer awaited.
-final class PageFetch<Page: KeyPage>: Sendable {
-  private let task: Task<Page, any Error>
-
-  init(_ connection: Connection, _ request: Etcdserverpb.RangeRequest) {
-    task = Task { try await connection.page(request) }
+  package func page<Piece: RangePiece>(
+    _ request: Etcdserverpb.RangeRequest,
+    bytesMax: Int
+  ) async throws(ClientError) -> Piece {
+    var bounded: Connection = self
+    bounded.responseBytesMax = bytesMax
+    guard let readable else { return try await bounded.call("KV/Range", request, isRead: true) }
+    let response: Etcdserverpb.RangeResponse = try await bounded.read(request, within: readable)
+    return try Piece(converting: response)
   }
 
-  deinit { task.cancel() }
-
-  func page() async throws -> Page {
-    try await withTaskCancellationHandler {
-      try await task.value
-    } onCancel: {
-      task.cancel()
+  package func counts(
+    _ requests: [Etcdserverpb.RangeRequest]
+  ) async throws(ClientError) -> [Int64] {
+    let groups: [[Etcdserverpb.RangeRequest]] = requests.map { request in
+      readable?.parts(of: request).map { $0.request(like: request) } ?? [request]
+    }
+    var responses = try await ranges(ArraySlice(groups.joined()))[...]
+    return groups.map { group in
+      defer { responses = responses.dropFirst(group.count) }
+      return responses.prefix(group.count).reduce(0) { $0 + $1.count }
     }
   }
+
+  package var streaming: KV? { readable == nil ? client.kv.withDeadline(timeout) : nil }
 }
 
 extension Etcdserverpb.RangeRequest {

@@ -1,10 +1,12 @@
 import MartletBase
+import MartletClient
 import MartletProto
 
 /// One level of the tree of keys, whose levels are the parts between slashes: the names that begin with a
 /// prefix, cut behind the next slash. All of it is read at one revision.
 ///
-/// What lies below a directory is counted and skipped, so that a level is read quickly however many keys there are.
+/// Each page of names continues after the last directory of the previous one. Small directories share large pages, and a
+/// large directory takes one small page however many keys it has.
 package struct TreeLevel: AsyncSequence, Sendable {
   /// A key, or a directory: what keys with the same beginning have in common, up to a slash.
   package struct Element: Sendable, Equatable {
@@ -23,8 +25,11 @@ package struct TreeLevel: AsyncSequence, Sendable {
   var start: [UInt8]?
   /// The revision at which the keys are read; 0 is the newest.
   package var revision: Int64 = 0
-  /// The first page, if it is known already.
-  private var firstPage: Etcdserverpb.RangeResponse?
+  /// The first page and the reader after it, if they are known already.
+  private var beginning: Beginning?
+
+  private typealias Reader = RangeReader<Etcdserverpb.RangeResponse>
+  private typealias Beginning = (page: Etcdserverpb.RangeResponse, reader: Reader)
 
   package init(_ connection: Connection, below prefix: [UInt8], from start: [UInt8]? = nil) {
     self.connection = connection
@@ -55,44 +60,36 @@ package struct TreeLevel: AsyncSequence, Sendable {
 
   package struct AsyncIterator: AsyncIteratorProtocol {
     private let level: TreeLevel
-    /// The end of the level.
-    private let end: [UInt8]
+    private var reader: Reader
     private var entries: ArraySlice<Element> = []
-    /// For the next page. Its range may end before the level does.
-    private var request: Etcdserverpb.RangeRequest
-    private var coming: PageFetch<Etcdserverpb.RangeResponse>?
-    /// The next page, if it has come already.
-    private var fetched: Etcdserverpb.RangeResponse?
-    private var firstPage: Etcdserverpb.RangeResponse?
+    /// The last directory of the last page. The next page tells how many of its keys were skipped.
+    private var open: Element?
+    /// The number of keys after the last page.
+    private var unreadCount: Int64 = 0
+    private var beginning: Beginning?
     private var firstEntry: Element?
-    /// How many keys the level has behind those that were read or skipped.
-    private var keysLeft: Int64 = 0
-    private var window: RangeWindow
-    /// The last directory that was skipped.
-    private var lastName: [UInt8] = []
+    /// The shortest time that a page has taken.
+    private var roundTrip: Duration = .seconds(1)
 
-    private static let firstPageKeys: Int64 = 64
-    private static let pageKeysMax: Int64 = 65_536
-    /// Servers count so many keys in a moment.
-    private static let quicklyCounted: Int64 = 10_000
+    /// The approximate time to read one name.
+    private static let nameTime: Duration = .microseconds(5)
+    private static let smallDirectoryKeys: ClosedRange<Int64> = 256...4096
 
     init(_ level: TreeLevel) {
       self.level = level
-      request = .prefix(level.prefix)
-      end = request.rangeEnd
+      var request: Etcdserverpb.RangeRequest = .prefix(level.prefix)
       if let start = level.start, !start.isEmpty { request.key = start }
       request.revision = level.revision
       request.keysOnly = true
-      request.limit = Self.firstPageKeys
-      window = RangeWindow(of: level.prefix, end: end)
+      reader = level.connection.reader(request, skips: true)
     }
 
     /// How many keys there are from `start` on. Known when the first entry has been read, as is `revision`.
-    package var count: Int64 { firstPage?.count ?? 0 }
-    package var revision: Int64 { request.revision }
+    package var count: Int64 { beginning?.page.count ?? 0 }
+    package var revision: Int64 { reader.revision }
 
     /// Where the entries begin that `next` has not returned; nil when it has returned all.
-    package var rest: [UInt8]? { entries.first?.name ?? (keysLeft > 0 ? request.key : nil) }
+    package var rest: [UInt8]? { entries.first?.name ?? open?.name ?? reader.position }
 
     /// The level below the first entry, if that is a directory and there is no other entry. Known when the first entry
     /// has been read.
@@ -102,92 +99,49 @@ package struct TreeLevel: AsyncSequence, Sendable {
       var inner = TreeLevel(level.connection, below: firstEntry.name)
       inner.revision = revision
       // It has the same keys.
-      inner.firstPage = firstPage
+      inner.beginning = beginning
       return inner
     }
 
     package mutating func next() async throws -> Element? {
-      while entries.isEmpty {
-        guard firstPage == nil || keysLeft > 0 else { return nil }
-        try await read()
-      }
+      while entries.isEmpty, open != nil || reader.position != nil { try await read() }
+      firstEntry = firstEntry ?? entries.first
       return entries.popFirst()
     }
 
     private mutating func read() async throws {
-      let page = try await nextPage()
-      if firstPage == nil {
-        firstPage = page
-        keysLeft = page.count
-        if request.revision == 0 { request.revision = page.revision }
-      }
-      keysLeft -= Int64(page.kvs.count)
-      var found = entries(of: page)
-      defer {
-        firstEntry = firstEntry ?? found.first
-        entries = found[...]
-      }
-      guard page.more, let last = found.last, let lastKey = page.kvs.last?.key else {
-        // The range was a part of the level.
-        request.key = request.rangeEnd
-        if request.rangeEnd == end { keysLeft = 0 }
-        request.rangeEnd = window.widerEnd(from: request.key)
-        return
-      }
-      // Larger pages pay off only where most keys are entries of their own.
-      let isFlat = found.count * 2 > page.kvs.count
-      request.limit =
-        isFlat ? Swift.min(request.limit * 4, Self.pageKeysMax) : Self.firstPageKeys
-      guard last.isDirectory else {
-        request.key = lastKey + [0]
-        return
-      }
-      request.key = RangeEnd.ofPrefix(last.name)
-      // Names that are neighbours differ about where the last two did.
-      let depth = RangeWindow.sharedCount(last.name, lastName) + 1
-      lastName = last.name
-      request.rangeEnd =
-        keysLeft > Self.quicklyCounted
-        ? window.end(behind: last.name.dropLast(), depth: Swift.max(depth, level.prefix.count + 1))
-        : end
-      if firstEntry == nil, found.count == 1, try await isAtEnd() {
-        found[0].count += keysLeft
-        keysLeft = 0
-        return
-      }
-      // While the rest of the directory is counted, what follows it is on its way.
-      if fetched == nil { coming = PageFetch(level.connection, request) }
-      var rest = Etcdserverpb.RangeRequest(key: lastKey + [0], rangeEnd: request.key)
-      rest.revision = request.revision
-      rest.countOnly = true
-      let count = try await level.connection.range(rest).count
-      found[found.count - 1].count += count
-      keysLeft -= count
+      let page: Etcdserverpb.RangeResponse = try await nextPage()
+      var completed: Element? = open
+      completed?.count += unreadCount - page.count
+      unreadCount = page.count - Int64(page.keyCount)
+      var found: [Element] = entries(of: page)
+      let isSizeKnown: Bool = completed != nil || found.count > 1
+      open = page.more && found.last?.isDirectory == true ? found.popLast() : nil
+      if let open { reader.skip(to: RangeEnd.ofPrefix(open.name)) }
+      entries = ((completed.map { [$0] } ?? []) + found)[...]
+      let largest: Int64 = Swift.max(completed?.count ?? 0, open?.count ?? 0)
+      reader.pageKeysMax = isSizeKnown && largest <= smallKeysMax ? .max : PageSize.firstKeys
     }
 
-    /// Whether there are no keys where the next page is to begin. Then the last directory has all that are left, and
-    /// need not be counted.
-    private mutating func isAtEnd() async throws -> Bool {
-      while true {
-        let page = try await PageFetch<Etcdserverpb.RangeResponse>(level.connection, request).page()
-        guard page.kvs.isEmpty else {
-          fetched = page
-          return false
-        }
-        guard request.rangeEnd != end else { return true }
-        request.key = request.rangeEnd
-        request.rangeEnd = window.widerEnd(from: request.key)
-      }
+    /// The size up to which reading a directory's names is faster than skipping them.
+    private var smallKeysMax: Int64 {
+      let bounds: ClosedRange<Int64> = Self.smallDirectoryKeys
+      let names = Int64(roundTrip / Self.nameTime)
+      return Swift.min(Swift.max(names, bounds.lowerBound), bounds.upperBound)
     }
 
+    /// An empty page at the end.
     private mutating func nextPage() async throws -> Etcdserverpb.RangeResponse {
-      if firstPage == nil, let known = level.firstPage { return known }
-      defer {
-        coming = nil
-        fetched = nil
+      if beginning == nil, let known = level.beginning {
+        beginning = known
+        reader = known.reader
+        return known.page
       }
-      if let fetched { return fetched }
-      return try await (coming ?? PageFetch(level.connection, request)).page()
+      let start: ContinuousClock.Instant = .now
+      let page: Etcdserverpb.RangeResponse = try await reader.next() ?? .init()
+      roundTrip = Swift.min(roundTrip, start.duration(to: .now))
+      beginning = beginning ?? (page, reader)
+      return page
     }
 
     private func entries(of page: Etcdserverpb.RangeResponse) -> [Element] {

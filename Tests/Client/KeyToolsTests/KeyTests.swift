@@ -78,41 +78,6 @@ import Testing
     #expect(entry.isDirectory == (name != prefix && name.hasSuffix("/")))
   }
 
-  // MARK: Windows
-
-  private func texts(_ keys: [[UInt8]]) -> [String] {
-    keys.map { String(decoding: $0, as: UTF8.self) }
-  }
-
-  /// Behind a key, a window ends near it, and in the end with the range.
-  @Test(arguments: [
-    ("ns/a-12", 7, ["ns/a-14", "ns/a/", "ns/c", "ns0"]), ("ns/x", 9, ["ns/z", "ns0"]),
-    ("ns/ê", 5, ["ns/ì", "ns/\u{fffd}", "ns0"]), ("ns/a", 3, ["ns0"]),
-    ("ns/zz", 4, ["ns/|", "ns0"]),
-  ])
-  func windowsGrow(key: String, depth: Int, ends: [String]) {
-    var window = RangeWindow(of: Array("ns/".utf8), end: Array("ns0".utf8))
-    var found = [window.end(behind: Array(key.utf8), depth: depth)]
-    while let last = found.last, last != window.end { found.append(window.widerEnd(from: last)) }
-    #expect(texts(found) == ends)
-  }
-
-  @Test func windowsMoveOn() {
-    var window = RangeWindow(from: Array("ns/".utf8), to: Array("ns0".utf8))
-    #expect(window.nextEnd(from: Array("ns/a".utf8)) == Array("ns0".utf8), "there is only one")
-    var ends = [window.end(behind: Array("ns/a1/x".utf8), depth: 5)]
-    for _ in 0..<2 { ends.append(window.nextEnd(from: ends[ends.count - 1])) }
-    #expect(texts(ends) == ["ns/a3", "ns/a5", "ns/a7"])
-  }
-
-  @Test func windowsOfTheLastBytes() {
-    var window = RangeWindow(of: [], end: RangeEnd.none)
-    #expect(window.end(behind: [0xff, 0xff], depth: 1) == RangeEnd.none)
-    #expect(window.end(behind: [0xfe], depth: 1) == RangeEnd.none)
-    #expect(window.end(behind: [0xfd, 0xff], depth: 2) == [0xff])
-    #expect(window.widerEnd(from: [0xff]) == RangeEnd.none)
-  }
-
   // MARK: Texts
 
   @Test func linesThatDiffer() {
@@ -150,6 +115,19 @@ import Testing
     )
     let lines = pattern.lines(in: Array(text.utf8))
     #expect(lines.map { String(decoding: $0, as: UTF8.self) } == found)
+  }
+
+  /// Long lines are searched with another form of the expression. Without it, the first two cases take minutes.
+  @Test(arguments: [
+    ("[a-z]+Z", false), ("a.*Z", false), ("a+\u{1}", true), ("^a+x|^b+", false), ("x+|end$", true),
+    ("^end.*", false), ("e.*d", true), ("(d) *\\1", false), ("(s) *\\1", true), ("e+\\)", true),
+    ("x|e+)x", false), ("x|e+) ", true),
+  ])
+  func expressionsInALongLine(expression: String, isFound: Bool) throws {
+    let line: [UInt8] = Array(repeating: 97, count: 400_000) + [1, 0] + Array("e) ss end".utf8)
+    let pattern = try TextPattern(Array(expression.utf8), isRegex: true, ignoresCase: false)
+    let lines: [ArraySlice<UInt8>] = pattern.lines(in: Array("1\n".utf8) + line + Array("\n2".utf8))
+    #expect(lines.map(\.count) == (isFound ? [line.count] : []))
   }
 
   @Test(arguments: [

@@ -6,7 +6,8 @@ extension Connection {
   /// The permissions of all roles that the user has. Users may ask this about themselves.
   package func permissions(of user: String) async throws(ClientError) -> [Authpb.Permission] {
     var permissions: [Authpb.Permission] = []
-    for name in try await client.auth.roles(of: user) { permissions += try await role(name).perm }
+    let names: [String] = try await client.auth.roles(of: user)
+    for role in try await roles(names) { permissions += try role.get().perm }
     return permissions
   }
 
@@ -58,12 +59,6 @@ extension Connection {
       ?? [.prefix(prefix)]
   }
 
-  /// Reads a range in the order of its keys. If the connection is narrowed, the response has the readable keys.
-  func page<Page: Message>(_ request: Etcdserverpb.RangeRequest) async throws -> Page {
-    guard let readable else { return try await call("KV/Range", request, isRead: true) }
-    return try Page(decoding: try await read(request, within: readable).encoded())
-  }
-
   /// The response that the request would get from a store with only the keys of `readable`.
   func read(
     _ request: Etcdserverpb.RangeRequest,
@@ -107,12 +102,7 @@ extension Connection {
     _ parts: ArraySlice<PermittedKeys.Span>,
     like request: Etcdserverpb.RangeRequest
   ) async throws(ClientError) -> [Etcdserverpb.RangeResponse] {
-    let requests: [Etcdserverpb.RangeRequest] = parts.map { part in
-      var copy: Etcdserverpb.RangeRequest = request
-      copy.key = part.start
-      copy.rangeEnd = part.rangeEnd
-      return copy
-    }
+    let requests: [Etcdserverpb.RangeRequest] = parts.map { $0.request(like: request) }
     guard requests.count == 1 else { return try await ranges(requests[...]) }
     return [try await call("KV/Range", requests[0], isRead: true)]
   }

@@ -19,6 +19,14 @@ package struct PermittedKeys: Sendable {
     }
 
     func endsAfter(_ key: [UInt8]) -> Bool { end.map(key.lexicographicallyPrecedes) ?? true }
+
+    /// A request for these keys with the options of `other`.
+    func request(like other: Etcdserverpb.RangeRequest) -> Etcdserverpb.RangeRequest {
+      var copy: Etcdserverpb.RangeRequest = other
+      copy.key = start
+      copy.rangeEnd = rangeEnd
+      return copy
+    }
   }
 
   /// Ascending, and neither empty nor adjacent.

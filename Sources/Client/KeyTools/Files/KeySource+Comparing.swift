@@ -38,9 +38,12 @@ extension KeySource {
     try await forEachBatch { batch in
       let entries: [KeyEntry] = batch.filter { $0.key.starts(with: prefix) }
       hasKeys = hasKeys || !entries.isEmpty
-      let stored = try await connection.values(of: entries.map(\.key), at: fixed)
-      for (entry, old) in zip(entries, stored) where old?.value != entry.value {
-        try body(old, Mvccpb.KeyValue(key: entry.key, value: entry.value))
+      try await connection.inBoundedGroups(entries) { group, bounded in
+        try await bounded.values(of: group.map(\.key), at: fixed)
+      } _: { group, stored in
+        for (entry, old) in zip(group, stored) where old?.value != entry.value {
+          try body(old, Mvccpb.KeyValue(key: entry.key, value: entry.value))
+        }
       }
     }
     guard hasKeys || count == 0 else {
@@ -50,7 +53,11 @@ extension KeySource {
       )
     }
     try await forEachSurplus(prefix: prefix, at: fixed, connection) { keys in
-      for old in try await connection.values(of: keys, at: fixed) { try body(old, nil) }
+      try await connection.inBoundedGroups(keys) { group, bounded in
+        try await bounded.values(of: group, at: fixed)
+      } _: { _, stored in
+        for old in stored { try body(old, nil) }
+      }
     }
   }
 }

@@ -87,7 +87,7 @@ package struct KeySource {
     guard hashes.insert(key.hashValue).inserted else {
       throw InputError(.content, "\(name): duplicate key \(KeyText.quoted(key))")
     }
-    sharedPrefix = Array(key.prefix(RangeWindow.sharedCount(sharedPrefix ?? key, key)))
+    sharedPrefix = zip(sharedPrefix ?? key, key).prefix { $0 == $1 }.map(\.0)
   }
 
   /// Whether there are keys, and all of them begin with `prefix`.

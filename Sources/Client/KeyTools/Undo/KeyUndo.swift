@@ -47,7 +47,6 @@ package struct KeyUndo: Sendable {
   /// Whether existing keys are left alone.
   private let isDeletedOnly: Bool
 
-  private static let pageKeysMax: Int64 = 10_000
   /// The number of keys whose values are read together adapts to their size.
   private static let groupKeysFirst = 4
   private static let groupKeysMax = 64
@@ -118,27 +117,39 @@ package struct KeyUndo: Sendable {
     while let page = try saved.next() {
       for start in stride(from: 0, to: page.kvs.count, by: Self.groupKeysMax) {
         let writes: ArraySlice<UndoPlan.Write> = page.kvs[start...].prefix(Self.groupKeysMax)
-        let present: [Mvccpb.KeyValue?] = try await connection.values(of: writes.map(\.key))
-        var changes: [UndoChange] = []
-        var conflicts: [UndoChange] = []
-        for (write, current) in zip(writes, present) {
-          let target: Mvccpb.KeyValue? = write.action == .delete ? nil : write
-          guard current?.value != target?.value || current?.lease != target?.lease else { continue }
-          var change = UndoChange(key: write.key, current: current, target: target)
-          if current?.modRevision ?? 0 == write.modRevision {
-            changes.append(change)
-          } else {
-            change.obstacle = .conflict
-            conflicts.append(change)
+        try await connection.inBoundedGroups(Array(writes)) { group, bounded in
+          try await bounded.values(of: group.map(\.key))
+        } _: { group, present in
+          let (changes, conflicts) = Self.remaining(group, present)
+          for change in try await leases.checked(changes) + conflicts {
+            try plan.add(change)
+            try report(change)
           }
-        }
-        for change in try await leases.checked(changes) + conflicts {
-          try plan.add(change)
-          try report(change)
         }
       }
     }
     return plan
+  }
+
+  /// The saved writes that have not been made, divided by whether their keys have changed since.
+  private static func remaining(
+    _ writes: [UndoPlan.Write],
+    _ present: [Mvccpb.KeyValue?]
+  ) -> (changes: [UndoChange], conflicts: [UndoChange]) {
+    var changes: [UndoChange] = []
+    var conflicts: [UndoChange] = []
+    for (write, current) in zip(writes, present) {
+      let target: Mvccpb.KeyValue? = write.action == .delete ? nil : write
+      guard current?.value != target?.value || current?.lease != target?.lease else { continue }
+      var change = UndoChange(key: write.key, current: current, target: target)
+      if current?.modRevision ?? 0 == write.modRevision {
+        changes.append(change)
+      } else {
+        change.obstacle = .conflict
+        conflicts.append(change)
+      }
+    }
+    return (changes, conflicts)
   }
 
   private func compare(
@@ -163,21 +174,25 @@ package struct KeyUndo: Sendable {
     var groupBytes = 0
     var groupKeys = Self.groupKeysFirst
     func addGroup() async throws {
-      var changes = try await withValues(group, at: base)
-      let bytes = changes.reduce(1) {
-        $0 + ($1.current?.value.count ?? 0) + ($1.target?.value.count ?? 0)
+      var bytes: Int = 1
+      try await connection.inBoundedGroups(group) { pairs, bounded in
+        try await withValues(pairs, at: base, bounded)
+      } _: { _, found in
+        for change in found {
+          bytes += (change.current?.value.count ?? 0) + (change.target?.value.count ?? 0)
+        }
+        let changes: [UndoChange] = found.filter {
+          $0.current?.value != $0.target?.value || $0.current?.lease != $0.target?.lease
+        }
+        for change in try await leases.checked(changes) {
+          try plan.add(change)
+          try report(change)
+        }
       }
       let fitting = group.count * Self.groupBytesWanted / bytes
       groupKeys = max(1, min(fitting, 2 * groupKeys, Self.groupKeysMax))
       group = []
       groupBytes = 0
-      changes.removeAll {
-        $0.current?.value == $0.target?.value && $0.current?.lease == $0.target?.lease
-      }
-      for change in try await leases.checked(changes) {
-        try plan.add(change)
-        try report(change)
-      }
     }
     for try await pair in KeyPairs(old: targetPages(), new: keyPages(at: base)) {
       done += pair.old == nil || pair.new == nil ? 1 : 2
@@ -221,11 +236,16 @@ package struct KeyUndo: Sendable {
     return pair.old?.modRevision != pair.new?.modRevision
   }
 
-  private func withValues(_ pairs: [KeyPairs.Element], at base: Int64) async throws -> [UndoChange]
-  {
+  private func withValues(
+    _ pairs: [KeyPairs.Element],
+    at base: Int64,
+    _ connection: Connection
+  ) async throws -> [UndoChange] {
     var targets = pairs.compactMap(\.old)[...]
-    if case .history(let revision) = source { targets = try await read(targets, at: revision) }
-    var currents = try await read(pairs.compactMap(\.new)[...], at: base)
+    if case .history(let revision) = source {
+      targets = try await read(targets, at: revision, connection)
+    }
+    var currents = try await read(pairs.compactMap(\.new)[...], at: base, connection)
     return pairs.map { pair in
       UndoChange(
         key: (pair.old ?? pair.new)?.key ?? [],
@@ -237,7 +257,8 @@ package struct KeyUndo: Sendable {
 
   private func read(
     _ pairs: ArraySlice<Mvccpb.KeyValue>,
-    at revision: Int64
+    at revision: Int64,
+    _ connection: Connection
   ) async throws -> ArraySlice<Mvccpb.KeyValue> {
     let found = try await connection.values(of: pairs.map(\.key), at: revision).compactMap { $0 }
     guard found.count == pairs.count else { throw Failure.incompleteResponse }
@@ -304,7 +325,6 @@ package struct KeyUndo: Sendable {
         var pages = KeyPages<Etcdserverpb.RangeResponse>(connection, range)
         pages.request.revision = revision
         pages.request.keysOnly = true
-        pages.keysMax = Self.pageKeysMax
         return pages
       }
     )

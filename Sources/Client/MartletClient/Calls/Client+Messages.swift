@@ -8,14 +8,16 @@ extension Client {
   /// `method` is the service and the method without the package, such as `KV/Range`. `isRead` says
   /// that the call changes nothing, and may always be retried. `endpoint` is the only endpoint to
   /// use, as it was configured; nil allows any. `deadline` limits the call including its retries;
-  /// nil means no limit. `metadata` is additional request metadata.
+  /// nil means no limit. `metadata` is additional request metadata. A response above
+  /// `responseBytesMax` is not received, and fails the call.
   package func call<Request: Message, Response: Message>(
     _ method: StaticString,
     _ request: Request,
     isRead: Bool,
     at endpoint: String? = nil,
     deadline: Duration?,
-    metadata: [(name: String, value: String)] = []
+    metadata: [(name: String, value: String)] = [],
+    responseBytesMax: Int = .max
   ) async throws(ClientError) -> Response {
     if let limit = caller.configuration.requestBytesMax, case let size = request.encoded().count,
       size > limit
@@ -35,6 +37,7 @@ extension Client {
       attempt async throws(RPCError) in
       var options = attempt.options
       options.metadata += metadata
+      options.responseBytesMax = responseBytesMax
       // An operator would rather wait than be left with an unknown outcome.
       if !isRead { options.isAbandonable = false }
       return try await attempt.client.unary(path, request, options: options)
@@ -47,28 +50,6 @@ extension Client {
     deadline: Duration?
   ) async throws(ClientError) -> Etcdserverpb.LeaseKeepAliveResponse {
     try await leases.withDeadline(deadline).renew(LeaseID(rawValue: id)).response
-  }
-
-  /// Reads a range through `KV/RangeStream`, and joins the parts.
-  package func streamRange(
-    _ request: Etcdserverpb.RangeRequest,
-    deadline: Duration?
-  ) async throws(ClientError) -> Etcdserverpb.RangeResponse {
-    var scope = scope
-    scope.deadline = deadline
-    return try await scope.call("KV/RangeStream", .read) { attempt async throws(RPCError) in
-      var last: Etcdserverpb.RangeResponse = .init()
-      var pairs: [Mvccpb.KeyValue] = []
-      for try await part in try await KVClient(attempt.client).rangeStream(
-        request,
-        options: attempt.options
-      ) {
-        last = part.rangeResponse ?? .init()
-        pairs += last.kvs
-      }
-      last.kvs = pairs
-      return last
-    }
   }
 }
 

@@ -5,10 +5,17 @@ import MartletRPC
 final class OpenStream<Response: Message>: Sendable {
   private let stream: ResponseStream<Response>
   private let use: EndpointUse
+  private let attempt: CallExecutor.Attempt
   private let caller: CallExecutor
 
-  init(_ stream: ResponseStream<Response>, _ use: EndpointUse, _ caller: CallExecutor) {
+  init(
+    _ stream: ResponseStream<Response>,
+    _ use: EndpointUse,
+    _ attempt: CallExecutor.Attempt,
+    _ caller: CallExecutor
+  ) {
     self.stream = stream
+    self.attempt = attempt
     self.use = use
     self.caller = caller
   }
@@ -18,6 +25,15 @@ final class OpenStream<Response: Message>: Sendable {
     var iterator = stream.makeAsyncIterator()
     do throws(RPCError) {
       return try await iterator.next(isolation: nil)
+    } catch {
+      throw caller.streamFailure(error, use.endpoint)
+    }
+  }
+
+  /// Like `next`, but silence is limited as for the first message.
+  func nextInTime() async throws(ClientError) -> Response? {
+    do throws(RPCError) {
+      return try await attempt.next(of: stream)
     } catch {
       throw caller.streamFailure(error, use.endpoint)
     }
@@ -59,20 +75,27 @@ extension CallScope {
     try await call(name, .read, at: endpoint) { attempt async throws(RPCError) in
       let use = EndpointUse(attempt.endpoint)
       let stream = try await open(attempt)
-      var iterator = stream.makeAsyncIterator()
-      let first = try await attempt.withTimeout(
-        cancelling: { stream.cancel() },
-        receivedBytes: { await stream.input().bytes }
-      ) {
-        () async throws(RPCError) in
-        try await iterator.next(isolation: nil)
-      }
-      return (OpenStream(stream, use, caller), first)
+      let first: Response? = try await attempt.next(of: stream)
+      return (OpenStream(stream, use, attempt, caller), first)
     }
   }
 }
 
 extension CallExecutor.Attempt {
+  /// Waits for the next message, for as long as it keeps arriving.
+  fileprivate func next<Response: Message>(
+    of stream: ResponseStream<Response>
+  ) async throws(RPCError) -> Response? {
+    var iterator = stream.makeAsyncIterator()
+    return try await withTimeout(
+      cancelling: { stream.cancel() },
+      receivedBytes: { await stream.input().bytes }
+    ) {
+      () async throws(RPCError) in
+      try await iterator.next(isolation: nil)
+    }
+  }
+
   /// Runs `body` within the attempt's time, which starts over if `receivedBytes` has grown. `cancel` must end it early.
   func withTimeout<Value>(
     cancelling cancel: @escaping @Sendable () -> Void,

@@ -43,11 +43,6 @@ public struct KeyRange: Hashable, Sendable {
       } else { prefix + self.end }
     return KeyRange(start: prefix + start, end: end)
   }
-
-  /// The part of this range after `key`. The range must not be a single key.
-  func after(_ key: [UInt8]) -> KeyRange {
-    KeyRange(start: key + [0], end: end)
-  }
 }
 
 /// The options of a range read.
@@ -83,13 +78,6 @@ public struct RangeOptions: Hashable, Sendable {
     self.isSerializable = isSerializable
     self.keysOnly = keysOnly
   }
-
-  /// As on the wire, 0 says the same as nil.
-  var keyCountMax: Int64 {
-    guard let limit, limit > 0 else { return .max }
-    return limit
-  }
-  var isNewest: Bool { (revision ?? 0) == 0 }
 
   /// The order of what is returned. Without one it is that of the keys.
   public enum Order: Hashable, Sendable {

@@ -28,6 +28,8 @@ package struct CallOptions: Sendable {
   package var compressesRequests = false
   /// Whether `RPCClient.abandonCalls` ends the call.
   package var isAbandonable = false
+  /// Lowers `RPCClientConfiguration.messageBytesMax` for this call. Not for calls within the process.
+  package var responseBytesMax: Int = .max
 
   /// Sets `timeout`, for callers that do not import `NIOCore`.
   package mutating func setTimeout(nanoseconds: UInt64) {

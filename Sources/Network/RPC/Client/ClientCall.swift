@@ -177,6 +177,7 @@ package final class ClientCall: @unchecked Sendable {
   }
 
   var compressesRequests: Bool { options.compressesRequests }
+  var responseBytesMax: Int { options.responseBytesMax }
   var isAbandonable: Bool { options.isAbandonable }
 
   /// The call has begun: sends what was written so far.

@@ -58,6 +58,7 @@ final class ClientLink: ClientCallDelegate, @unchecked Sendable {
         compressesRequests: call.compressesRequests
       )
     else { return false }
+    connection.slot(id)?.responseBytesMax = call.responseBytesMax
     call.attach(ConnectionCall(connection: connection, id: id))
     calls[nextToken] = call
     hasBegunCalls = true

@@ -57,8 +57,9 @@ extension ClientLoopConnection {
       deliveringSlot = -1
       if slot.id != id { slot.reader.reset() }
     }
+    let bytesMax: Int = min(slot.responseBytesMax, configuration.messageBytesMax)
     while slot.id == id {
-      switch slot.reader.next(from: &data, messageBytesMax: configuration.messageBytesMax) {
+      switch slot.reader.next(from: &data, messageBytesMax: bytesMax) {
       case .message(let message, false):
         delegate?.callReceived(slot.token, message)
       case .message(let message, true):
@@ -94,7 +95,7 @@ extension ClientLoopConnection {
       try gzip.decompress(
         message,
         into: &scratch,
-        contentBytesMax: configuration.messageBytesMax
+        contentBytesMax: min(slot.responseBytesMax, configuration.messageBytesMax)
       )
     } catch {
       fail(slot, .internal("grpc: failed to decompress the received message: \(error)"))

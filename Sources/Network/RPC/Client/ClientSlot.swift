@@ -17,6 +17,8 @@ final class ClientSlot {
   @exclusivity(unchecked) var isGRPC = false
   @exclusivity(unchecked) var isGzip = false
   @exclusivity(unchecked) var compressesRequests = false
+  /// See `CallOptions.responseBytesMax`.
+  @exclusivity(unchecked) var responseBytesMax: Int = .max
   /// Whether the caller accepts no more for now. Flow-control credit for what arrives is then withheld.
   @exclusivity(unchecked) var isPaused = false
   @exclusivity(unchecked) var heldCreditBytes = 0
@@ -36,6 +38,7 @@ final class ClientSlot {
     isGRPC = false
     isGzip = false
     compressesRequests = false
+    responseBytesMax = .max
     isPaused = false
     heldCreditBytes = 0
   }

@@ -11,34 +11,6 @@ extension Printer {
     }
   }
 
-  /// Prints keys and when they expire. `secondsLeft` has an entry for each key, nil for one that stays.
-  func get(_ response: Etcdserverpb.RangeResponse, secondsLeft: [Int64?]) {
-    switch format {
-    case .json:
-      let pairs = zip(response.kvs, secondsLeft).map { pair, seconds in
-        JSONValue.extended(pair, seconds.map { [("ttl", .integer($0))] } ?? [])
-      }
-      var rest = response
-      rest.kvs = []
-      json(.extended(rest, [("kvs", .array(pairs))]))
-    case .fields:
-      FieldsText.print { text in
-        text.header(response.header)
-        for (pair, seconds) in zip(response.kvs, secondsLeft) {
-          text.pair(pair)
-          text.add("TTL", seconds ?? 0)
-        }
-        text.add("More", response.more)
-        text.add("Count", response.count)
-      }
-    case .simple, .table, .protobuf:
-      for (pair, seconds) in zip(response.kvs, secondsLeft) {
-        self.pair(pair)
-        print(seconds.map { "expires in \($0) s" } ?? "does not expire")
-      }
-    }
-  }
-
   func put(_ response: Etcdserverpb.PutResponse) {
     message(response) {
       $0.put(response)

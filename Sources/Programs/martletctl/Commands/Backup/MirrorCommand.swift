@@ -223,9 +223,7 @@ enum MirrorCommand {
       let progress = ProgressBar("copying", in: .items, isWanted: showsProgress)
       defer { progress.abandon() }
       var total: Int64 = 0
-      var pages = KeyPages<Etcdserverpb.RangeResponse>(source, prefix: prefix, revision: revision)
-      // A page that is sized for small values must not overflow when large ones follow.
-      pages.keysMax = 1000
+      let pages = KeyPages<Etcdserverpb.RangeResponse>(source, prefix: prefix, revision: revision)
       for try await page in pages {
         total = max(total, page.count)
         try await writer.write(page.kvs.map { put($0.key, $0.value) })

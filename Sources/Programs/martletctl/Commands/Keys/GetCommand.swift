@@ -3,6 +3,7 @@ import MartletClient
 import MartletFlags
 import MartletKeyTools
 import MartletProto
+import MartletRPC
 
 /// `get`.
 enum GetCommand {
@@ -41,7 +42,7 @@ enum GetCommand {
       "Field to sort by: CREATE, KEY, MODIFY, VALUE or VERSION",
       values: .words(["CREATE", "KEY", "MODIFY", "VALUE", "VERSION"])
     ),
-    Flag("stream", .bool, "", "Receive the keys in several messages; needs Martlet or etcd 3.7"),
+    Flag("stream", .bool, "", "Receive the keys in several messages, even if they are few"),
     Flag(
       "tree",
       .bool,
@@ -87,21 +88,67 @@ enum GetCommand {
     }
     try await invocation.withConnection { connection in
       try await setRevision(connection)
-      var response =
-        try await invocation.flags.bool("stream")
-        ? connection.client.streamRange(request, deadline: connection.timeout)
-        : connection.range(request)
-      if response.count == 0 { await suggestPrefix(request, connection) }
+      try await printRange(request, connection, invocation, printer, decoder)
+    }
+  }
+
+  private static func printRange(
+    _ request: Etcdserverpb.RangeRequest,
+    _ connection: Connection,
+    _ invocation: Invocation,
+    _ printer: Printer,
+    _ decoder: ValueDecoder?
+  ) async throws {
+    let showsTTL: Bool = invocation.flags.bool("ttl")
+    var output = RangePrinter(printer)
+    var leases = LeaseLookup(connection)
+    func add(_ response: Etcdserverpb.RangeResponse) async throws {
+      var piece: Etcdserverpb.RangeResponse = response
       if let decoder {
-        for index in response.kvs.indices { decode(&response.kvs[index], decoder) }
+        for index in piece.kvs.indices { decode(&piece.kvs[index], decoder) }
       }
-      guard showsTTL else { return printer.get(response) }
-      var leases = LeaseLookup(connection)
-      let statuses = try await leases.statuses(of: response.kvs.lazy.map(\.lease))
-      let seconds: [Int64?] = response.kvs.map { pair in
+      guard showsTTL else { return output.add(piece) }
+      let statuses = try await leases.statuses(of: piece.kvs.lazy.map(\.lease))
+      let seconds: [Int64?] = piece.kvs.map { pair in
         pair.lease == 0 ? nil : statuses[pair.lease]?.timeLeft.components.seconds ?? 0
       }
-      printer.get(response, secondsLeft: seconds)
+      output.add(piece, secondsLeft: seconds)
+    }
+    if let response = try await wholeResponse(to: request, connection, invocation.flags) {
+      if response.count == 0 { await suggestPrefix(request, connection) }
+      try await add(response)
+    } else {
+      let pages = KeyPages<Etcdserverpb.RangeResponse>(connection.waitingForRate, request)
+      for try await page in pages { try await add(page) }
+    }
+    output.finish()
+  }
+
+  /// The most keys that are read with one request, unless the range cannot be read in pieces.
+  private static let wholeKeysMax: Int64 = 10_000
+
+  /// The response to one request; nil if the range is to be read in pieces.
+  private static func wholeResponse(
+    to request: Etcdserverpb.RangeRequest,
+    _ connection: Connection,
+    _ flags: FlagValues
+  ) async throws(ClientError) -> Etcdserverpb.RangeResponse? {
+    let isDivisible: Bool =
+      !request.rangeEnd.isEmpty && request.sortOrder == .none && !request.countOnly
+    if isDivisible, flags.bool("stream") { return nil }
+    guard isDivisible, flags.integer("max-recv-bytes") <= 0 else {
+      return try await connection.range(request)
+    }
+    var bounded: Connection = connection
+    bounded.responseBytesMax = PageSize.bytesMax
+    var limited: Etcdserverpb.RangeRequest = request
+    if !(1...wholeKeysMax).contains(request.limit) { limited.limit = wholeKeysMax }
+    do throws(ClientError) {
+      let response: Etcdserverpb.RangeResponse = try await bounded.range(limited)
+      return response.more && limited.limit != request.limit ? nil : response
+    } catch {
+      guard error.kind == .messageTooLarge else { throw error }
+      return nil
     }
   }
 
