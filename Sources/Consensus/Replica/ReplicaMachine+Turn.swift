@@ -166,7 +166,7 @@ extension ReplicaMachine {
         slowEntries.loadPairs(for: committed.entries)
       }
       do throws(ReplicaFailure) {
-        try apply(entry)
+        try apply(entry, request)
         if let failure = neededRepair { throw failure }
       } catch {
         fail(error, into: &output)

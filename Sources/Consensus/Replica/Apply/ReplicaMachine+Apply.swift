@@ -13,6 +13,11 @@ extension ReplicaMachine {
   /// Applies one committed entry. The caller has begun a batch of the store. Throws, and changes nothing, when the entry
   /// needs a later release.
   func apply(_ entry: Entry) throws(ReplicaFailure) {
+    try apply(entry, InternalRequest(of: entry, epoch: configuration.epoch))
+  }
+
+  /// The same for a caller that has read the entry's request.
+  func apply(_ entry: Entry, _ request: InternalRequest?) throws(ReplicaFailure) {
     context.begin(entry)
     switch entry.payload {
     case .empty:
@@ -20,7 +25,7 @@ extension ReplicaMachine {
     case .normal(let bytes):
       let failure: ReplicaFailure? = bytes.withUnsafeBytes { bytes in
         if let requirement = FeatureLevel.Requirement(entry: bytes) { return apply(requirement) }
-        return apply(InternalRequest(bytes, epoch: configuration.epoch))
+        return request.flatMap { apply($0) }
       }
       if let failure { throw failure }
     case .configuration(let change):

@@ -22,8 +22,6 @@ final class LimitInterceptor: AdmittingInterceptor {
 
   private let limiter: Limiter
   private let users: LimitedUsers
-  /// Whether a user with a limit has ever sent a request. Until then, the end of a request needs no work.
-  @exclusivity(unchecked) private var hasSeenLimitedUser: Bool = false
   private var delayedCount: Int = 0
   /// Watches that are admitted and counted, but not open yet. Counting them later would let two loops admit the last one.
   private var reservations: [(request: ObjectIdentifier, user: UserKey)] = []
@@ -42,7 +40,7 @@ final class LimitInterceptor: AdmittingInterceptor {
 
   func admit(_ request: ClientRequest) -> RPCStatus? {
     guard let user = users.find(request.user) else { return nil }
-    hasSeenLimitedUser = true
+    request.isLimited = true
     if !request.isExemptFromLimits {
       for rule in user.rules {
         if let resource = exceededRate(of: rule, by: request) {
@@ -97,7 +95,7 @@ final class LimitInterceptor: AdmittingInterceptor {
   }
 
   func ended(_ request: ClientRequest) {
-    guard hasSeenLimitedUser else { return }
+    guard request.isLimited else { return }
     if request.rejectionDelayNanoseconds > 0 { delayedCount -= 1 }
     let id = ObjectIdentifier(request)
     if let position = reservations.firstIndex(where: { $0.request == id }) {
@@ -133,7 +131,7 @@ final class LimitInterceptor: AdmittingInterceptor {
   /// Charges `bytes` of a long response before they are sent, or its `scannedKeys` if they weigh more.
   func chargeResponse(bytes: Int, scannedKeys: Int, on call: ServerCall) {
     guard let (request, user) = limitedRead(call) else { return }
-    hasSeenLimitedUser = true
+    request.isLimited = true
     let amount: Int = max(bytes, scannedKeys * Self.scannedKeyBytes)
     charged[ObjectIdentifier(request), default: 0] += amount
     for limit in user.readLimits { limit.charge(amount, at: MonotonicTime.now.nanoseconds) }
