@@ -1,4 +1,4 @@
-"""Counts the server's instructions per put, get, guarded update, listed object and compacted
+"""Counts the server's instructions per put, get, guarded update, request of a user, listed object and compacted
 revision with callgrind, and fails if a count differs from that in instructions.json by more than 3 %."""
 
 import argparse
@@ -10,7 +10,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import grpc
 
@@ -18,6 +18,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "crosslang"
 
 import harness
 from conditions import page_cache
+from member_tools import martletctl
 from records import compare_with_record
 from soak import make_stubs
 
@@ -29,6 +30,7 @@ SECONDS = 120
 # Slow requests are not logged.
 FLAGS = ["--warning-apply-duration=1m", "--warning-unary-request-duration=1m"]
 RARE_TIMERS = ["--heartbeat-interval=5000", "--election-timeout=50000"]
+PASSWORD = "secret"
 CHANNEL_OPTIONS = [("grpc.http2.bdp_probe", 0)]
 # Enough for a stored index.
 OBJECTS = 24_000
@@ -88,17 +90,23 @@ class Client:
     def __init__(self, channel: grpc.Channel):
         self.pb, services = make_stubs()
         self.kv = services.KVStub(channel)
+        self.auth = services.AuthStub(channel)
         self.random = random.Random(1)
         self.revisions = {}
+        self.options = {"timeout": SECONDS}
+
+    def log_in(self, user: str) -> None:
+        response = self.auth.Authenticate(self.pb.AuthenticateRequest(name=user, password=PASSWORD), timeout=SECONDS)
+        self.options["metadata"] = [("token", response.token)]
 
     def request(self, key: bytes):
         return self.pb.PutRequest(key=key, value=self.random.randbytes(50).hex().encode() * 5)
 
     def put(self, key: bytes) -> None:
-        self.revisions[key] = self.kv.Put(self.request(key), timeout=SECONDS).header.revision
+        self.revisions[key] = self.kv.Put(self.request(key), **self.options).header.revision
 
     def get(self, key: bytes) -> None:
-        response = self.kv.Range(self.pb.RangeRequest(key=key), timeout=SECONDS)
+        response = self.kv.Range(self.pb.RangeRequest(key=key), **self.options)
         assert response.kvs[0].mod_revision == self.revisions[key]
 
     def guarded_update(self, key: bytes) -> None:
@@ -140,18 +148,58 @@ def lowest(name: str, rounds: list[tuple[int, str]]) -> Count:
     return name, *min(rounds)
 
 
+def count_rounds(name: str, member: CountedMember, operation: Callable[[bytes], None]) -> Count:
+    rounds = []
+    for _ in range(ROUNDS):
+        for key in KEYS:
+            operation(key)
+        rounds.append(member.profile(len(KEYS)))
+    return lowest(name, rounds)
+
+
 def count_requests() -> Iterator[Count]:
     with (CountedMember(RARE_TIMERS) as member,
           grpc.insecure_channel(member.endpoint, CHANNEL_OPTIONS) as channel):
         client = Client(channel)
         member.control("instrumentation", "on")
         for operation in (client.put, client.get, client.guarded_update):
-            rounds = []
-            for _ in range(ROUNDS):
-                for key in KEYS:
-                    operation(key)
-                rounds.append(member.profile(len(KEYS)))
-            yield lowest(operation.__name__, rounds)
+            yield count_rounds(operation.__name__, member, operation)
+
+
+def add_users(member: CountedMember) -> None:
+    """Each team has a user, a role and a prefix of its name."""
+    for team in ("registry", "jobs"):
+        martletctl(member, "role", "add", team)
+        martletctl(member, "role", "grant-permission", team, "--prefix", "readwrite", f"/{team}/")
+    for user in ("root", "registry", "jobs"):
+        martletctl(member, "user", "add", f"{user}:{PASSWORD}")
+        martletctl(member, "user", "grant-role", user, user)
+    martletctl(member, "auth", "enable")
+
+
+def limit_other_team(member: CountedMember, client: Client) -> None:
+    """The team also sends requests, after which the event loop has seen a user with limits."""
+    for limit in ("--role=jobs --rate=1000 --read-rate=1MB --write-rate=1MB --watches=10 --leases=10",
+                  "--prefix=/jobs/ --bytes=10MB --keys=1000"):
+        martletctl(member, f"--user=root:{PASSWORD}", "limit", "set", *limit.split())
+    client.log_in("jobs")
+    client.put(b"/jobs/first")
+    client.get(b"/jobs/first")
+
+
+def count_user_requests() -> Iterator[Count]:
+    """Of a user without limits: first in a cluster that has none, then beside a team that has all kinds."""
+    with (CountedMember([*RARE_TIMERS, "--bcrypt-cost=4"]) as member,
+          grpc.insecure_channel(member.endpoint, CHANNEL_OPTIONS) as channel):
+        client = Client(channel)
+        add_users(member)
+        member.control("instrumentation", "on")
+        for suffix in ("", "_beside_limits"):
+            if suffix:
+                limit_other_team(member, client)
+            client.log_in("registry")
+            for operation in (client.put, client.get):
+                yield count_rounds(f"user_{operation.__name__}{suffix}", member, operation)
 
 
 def write_history(member: CountedMember) -> list[int]:
@@ -193,7 +241,7 @@ def count_store() -> Iterator[Count]:
 def measure(profiles: pathlib.Path | None) -> dict[str, int]:
     counts = {}
     harness.START_SECONDS = SECONDS
-    for name, count, profile in [*count_requests(), *count_store()]:
+    for name, count, profile in [*count_requests(), *count_user_requests(), *count_store()]:
         counts[name] = count
         if profiles:
             profiles.mkdir(parents=True, exist_ok=True)
