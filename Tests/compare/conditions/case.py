@@ -40,6 +40,8 @@ class Case:
     seconds: float = 4
     # Whether the case has only one round, and no ratios.
     is_check: bool = False
+    # Whether all servers run each round at the same time. At low load, the order of turns would bias the result.
+    is_simultaneous: bool = False
     # Derives further figures from all rounds of one server.
     summarize: Callable[[list[Figures]], Figures] | None = None
 

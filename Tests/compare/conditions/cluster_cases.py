@@ -39,6 +39,14 @@ def kubernetes(servers: Deployment) -> Figures:
     return servers.drive("kubernetes", clients=128)
 
 
+def next_kubernetes(name: str, load: str, **flags: object) -> Case:
+    rows = {f"{figure}_{rank}_ms": f"{label} {subject}, ms"
+            for figure, subject in (("get", "latency of consistent GETs"), ("progress", "delay of requested progress"))
+            for rank, label in (("p50", "median"), ("p99", "p99"))}
+    return Case(name, f"the mix of Kubernetes 1.38 {load}", objects(),
+                lambda servers: servers.drive("kubernetes", from_cache=True, clients=128, **flags), REQUEST_ROWS | rows)
+
+
 def steady_updates(servers: Deployment, watches: int = 1, rate: int = 300) -> Figures:
     # Ten seconds include one of Martlet's periodic flushes.
     seconds = 10 if servers.size.is_smoke else 10 / min(1, servers.size.time)
@@ -56,7 +64,8 @@ def everyday_setup(text: bool, is_managed: bool = False) -> Setup:
 
 def everyday(name: str, setup: Setup, values: str = "text", rate: int = 300) -> Case:
     return Case(name, f"{rate} updates/s of 2 to 10 kB of {values}, watched at every member", setup,
-                lambda servers: steady_updates(servers, watches=3, rate=rate), REQUEST_ROWS, seconds=12)
+                lambda servers: steady_updates(servers, watches=3, rate=rate), REQUEST_ROWS, seconds=12,
+                is_simultaneous=True)
 
 
 def idle(name: str, setup: Setup) -> Case:
@@ -67,7 +76,7 @@ def idle(name: str, setup: Setup) -> Case:
                 "memory_mb": max(member.anonymous_bytes() for member in servers.members) / 1e6}
 
     return Case(name, "a cluster with 10,000 objects, without clients", setup, measure,
-                {"server_cpu_us": "servers' CPU per second, µs"}, seconds=10)
+                {"server_cpu_us": "servers' CPU per second, µs"}, seconds=10, is_simultaneous=True)
 
 
 def large_puts(name: str, value_bytes: int) -> Case:
@@ -136,6 +145,8 @@ CASES = [
     Case("kubernetes-300", "300 Kubernetes updates per second", objects(), steady_updates,
          REQUEST_ROWS, seconds=12),
     Case("kubernetes", MIX, objects(), kubernetes, REQUEST_ROWS),
+    next_kubernetes("kubernetes-next", "at full load"),
+    next_kubernetes("kubernetes-next-1000", "at 1,000 requests per second", rate=1000),
     Case("put", PUTS, objects(), small_puts, REQUEST_ROWS),
     Case("kubernetes-sync-2ms", MIX, objects(sync_ms=2), kubernetes, REQUEST_ROWS),
     Case("put-sync-2ms", PUTS, objects(sync_ms=2), small_puts, REQUEST_ROWS),

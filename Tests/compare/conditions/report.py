@@ -38,6 +38,8 @@ def conditions(case: Case) -> str:
         parts[0] += " at first"
     if setup.is_managed:
         parts.append("Martlet as a managed cluster, with authentication")
+    if case.is_simultaneous:
+        parts.append("all servers at the same time")
     if setup.sync_ms:
         parts.append(f"syncs delayed by {setup.sync_ms} ms")
     if setup.round_trip_ms:

@@ -1,5 +1,6 @@
-"""Runs the cases of one setup in alternating rounds."""
+"""Runs the cases of one setup in alternating or simultaneous rounds."""
 
+import concurrent.futures
 import contextlib
 import subprocess
 import time
@@ -43,21 +44,30 @@ def run_round(deployment: Deployment, case: Case) -> Figures:
         deployment.wait_until_idle()
 
 
+def record_round(deployment: Deployment, result: Result) -> None:
+    name = deployment.server.name
+    if name in result.errors or result.unsupported:
+        return
+    try:
+        figures = run_round(deployment, result.case)
+        result.rounds[name].append(figures)
+    except SERVER_ERRORS as error:
+        result.errors[name] = error
+    except Unsupported as reason:
+        result.unsupported = str(reason)
+    result.notes.update(deployment.notes)
+
+
 def run_rounds(result: Result, deployments: list[Deployment], rounds: int) -> None:
     start = time.monotonic()
     for turn in range(result.case.rounds(rounds)):
-        for deployment in deployments if turn % 2 == 0 else reversed(deployments):
-            name = deployment.server.name
-            if name in result.errors:
-                continue
-            try:
-                result.rounds[name].append(run_round(deployment, result.case))
-            except SERVER_ERRORS as error:
-                result.errors[name] = error
-            except Unsupported as reason:
-                result.unsupported = str(reason)
-                return
-            result.notes |= deployment.notes
+        ordered = deployments if turn % 2 == 0 else deployments[::-1]
+        if result.case.is_simultaneous:
+            with concurrent.futures.ThreadPoolExecutor(len(ordered)) as pool:
+                list(pool.map(lambda deployment: record_round(deployment, result), ordered))
+        else:
+            for deployment in ordered:
+                record_round(deployment, result)
     result.seconds = time.monotonic() - start
 
 

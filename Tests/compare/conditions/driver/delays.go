@@ -32,15 +32,18 @@ type delayProbe struct {
 	responses clientv3.WatchChan
 }
 
+func newDelayProbe(connection *clientv3.Client, number int) delayProbe {
+	key, watcher := fmt.Sprintf("/signal/%d", number), clientv3.NewWatcher(connection)
+	probe := delayProbe{key, watcher, watcher.Watch(ctx, key, clientv3.WithCreatedNotify())}
+	created := <-probe.responses
+	check(created.Err())
+	return probe
+}
+
 // measureDelays reports the time from a put until its event, and from a request for progress until the notification.
 func measureDelays(name string, connection, writer *clientv3.Client) {
 	probes := make([]delayProbe, delayProbes)
-	repeat(delayProbes, delayProbes, func(_, number int) {
-		key, watcher := fmt.Sprintf("/signal/%d", number), clientv3.NewWatcher(connection)
-		probes[number] = delayProbe{key, watcher, watcher.Watch(ctx, key, clientv3.WithCreatedNotify())}
-		created := <-probes[number].responses
-		check(created.Err())
-	})
+	repeat(delayProbes, delayProbes, func(_, number int) { probes[number] = newDelayProbe(connection, number) })
 	for _, probe := range probes {
 		defer probe.watcher.Close()
 	}

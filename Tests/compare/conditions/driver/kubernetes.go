@@ -26,7 +26,7 @@ const (
 // The state of an object as an API server's cache has it. The revision is 0 if it is unknown.
 type object struct{ revision, version int64 }
 
-// A watcher follows one resource with prev_kv.
+// A watcher follows one resource. Its revision is that of the last event.
 type watcher struct{ updates, events, revision atomic.Int64 }
 
 type apiServer struct {
@@ -35,19 +35,29 @@ type apiServer struct {
 	objects  []object
 	watchers []watcher
 	random   []*rand.Rand
+	// With -from-cache, one for each resource.
+	caches []*watchCache
+	// The revision after which the watches start.
+	firstRevision int64
 }
 
 // kubernetes sends the requests of an API server. The measurement ends with the last watch event.
 func kubernetes(c *cluster, d *dataSet) {
 	require(*keyCount >= *clients, "each client needs a key")
-	a := &apiServer{c, d, make([]object, *keyCount), make([]watcher, *kinds**watchCount), generators()}
+	a := &apiServer{c, d, make([]object, *keyCount), make([]watcher, *kinds**watchCount), generators(), nil, 0}
 	if !*uncached {
 		d.forEach(c.leader, 0, *keyCount, *keyCount, a.remember, clientv3.WithKeysOnly())
 	}
 	revision := c.revision()
+	a.firstRevision = revision
 	for number := range a.watchers {
 		a.watchers[number].revision.Store(revision)
-		go a.watch(number, revision)
+		if *fromCache {
+			a.caches = append(a.caches, a.startCache(number, revision))
+		} else {
+			go a.watch(number, a.client(number).Watch(ctx, a.data.resourcePrefix(number / *watchCount),
+				clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithRev(revision+1)), a.data.verifyUpdate, func(int64) {})
+		}
 	}
 	warmUp(a.send)
 	a.awaitEvents()
@@ -59,6 +69,9 @@ func kubernetes(c *cluster, d *dataSet) {
 	}
 	send, saveTrace := traced(a.send)
 	defer saveTrace()
+	if *fromCache {
+		defer a.measureCaches()()
+	}
 	m := startMeter()
 	times := measure(send)
 	a.awaitEvents()
@@ -80,6 +93,8 @@ func (a *apiServer) send(client, sequence int) {
 	case sequence%requestsPerPage == 0:
 		size := a.data.keysPerResource()
 		a.data.list(connection, index, lesser((index/size+1)*size, *keyCount), pageKeys)
+	case sequence%3 == 0 && *fromCache:
+		a.consistentGet(connection, index)
 	case sequence%3 == 0:
 		pair, known := a.data.get(connection, index), a.objects[index].revision
 		require(known == 0 || known == pair.ModRevision, "stale read of %s", pair.Key)
@@ -105,16 +120,21 @@ func (a *apiServer) update(connection *clientv3.Client, index int) {
 	}
 }
 
-func (a *apiServer) watch(number int, after int64) {
+// watch calls `receive` for each event, and `advance` with the revision up to which each response is complete.
+func (a *apiServer) watch(number int, responses clientv3.WatchChan, receive func(*clientv3.Event), advance func(int64)) {
 	w, resource := &a.watchers[number], number / *watchCount
-	for response := range a.client(number).Watch(ctx, a.data.resourcePrefix(resource),
-		clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithRev(after+1)) {
+	for response := range responses {
 		check(response.Err())
 		for _, event := range response.Events {
 			require(event.Kv.ModRevision > w.revision.Load(), "the event of %s is out of order", event.Kv.Key)
-			a.data.verifyUpdate(event)
+			receive(event)
 			w.revision.Store(event.Kv.ModRevision)
 			w.events.Add(1)
+		}
+		if response.IsProgressNotify() {
+			advance(response.Header.Revision)
+		} else {
+			advance(w.revision.Load())
 		}
 	}
 	require(false, "the watch of %s ended", resources[resource])

@@ -60,8 +60,12 @@ func drive(clients int, perSecond float64, proceed func(sequence int) bool, send
 		}(client)
 	}
 	group.Wait()
+	return merge(recorded)
+}
+
+func merge(parts []latencies) latencies {
 	var all latencies
-	for _, part := range recorded {
+	for _, part := range parts {
 		all = append(all, part...)
 	}
 	sort.Slice(all, func(a, b int) bool { return all[a] < all[b] })
