@@ -1,4 +1,4 @@
-"""Martlet against Debian's etcd on this machine: the same loads on both in turn, several times.
+"""Martlet against etcd on this machine: the same loads on both in turn, several times.
 
 Prints the table of DESIGN.md's goals as ratios within this run; absolute figures mean little on a
 shared machine. `--smoke` runs everything once and briefly: it shows that the loads run, no more.
@@ -91,8 +91,8 @@ class Table:
     def add(self, row, kind, value):
         self.rows.setdefault(row, {}).setdefault(kind, []).append(value)
 
-    def print(self, goals):
-        print("| what | etcd | martlet | martlet / etcd | goal |")
+    def print(self, goals, release=harness.ETCD_RELEASE):
+        print(f"| what | {harness.etcd_name(release)} | martlet | martlet / etcd | goal |")
         print("|---|---|---|---|---|")
         for row, kinds in self.rows.items():
             middle = {kind: statistics.median(values) for kind, values in kinds.items()}

@@ -151,6 +151,8 @@ def main() -> None:
              if not options.only or case.operation in options.only]
     with tempfile.TemporaryDirectory() as folder:
         clients = Clients(pathlib.Path(folder), options.baseline, options.smoke)
+        if options.server == "etcd":
+            print(f"The server is {harness.etcd_name()}.\n")
         print("| case, tasks | with | per second | of Go | of baseline "
               "| CPU, µs | p50, ms | p99, ms |")
         print("|---" * 8 + "|")

@@ -1,4 +1,4 @@
-"""The time and the extra memory of operations on all keys of one member, for Martlet and etcd 3.5.
+"""The time and the extra memory of operations on all keys of one member, for Martlet and etcd.
 
 Each operation runs once, on a new process with a copy of the filled directory. Its memory is the highest anonymous
 resident memory from the request until the server is idle, minus that before. The growth from the smaller store to the
@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterator
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "crosslang"))
 import grpc
-from harness import Member
+from harness import COMPARED_ETCD, Member, etcd_name
 from semantics import CHANNEL_OPTIONS
 from soak import make_stubs
 from support import bulk
@@ -187,7 +187,7 @@ def fill(member: Member, count: int, is_leased: bool) -> None:
 def measure(kind: str, count: int, names: list[str]) -> dict[str, Run]:
     runs = {}
     for is_leased in {OPERATIONS[name].is_leased for name in names}:
-        with contextlib.closing(Member(kind, FLAGS, release="3.5")) as member:
+        with contextlib.closing(Member(kind, FLAGS, release=COMPARED_ETCD)) as member:
             fill(member, count, is_leased)
             data = pathlib.Path(member.directory, "data")
             filled = data.rename(data.with_name("filled"))
@@ -218,7 +218,8 @@ def main() -> None:
             pair = [runs[kind, count][name] for count in (small, large)]
             cells = " | ".join(f"{run.extra_bytes / 2**20:,.0f} MiB, {run.seconds:.1f} s" for run in pair)
             growth = max(0, pair[1].extra_bytes - pair[0].extra_bytes) / (large - small)
-            print(f"| {OPERATIONS[name].title} | {kind.replace('mart', 'Mart')} | {cells} | {growth:,.0f} |")
+            server = "Martlet" if kind == "martlet" else etcd_name(COMPARED_ETCD)
+            print(f"| {OPERATIONS[name].title} | {server} | {cells} | {growth:,.0f} |")
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The longest stalls of Go and Swift clients while one of three members is half broken, on Martlet and on etcd 3.5.
+"""The longest stalls of Go and Swift clients while one of three members is half broken, on Martlet and on etcd.
 
 Needs root, for network namespaces."""
 
@@ -15,6 +15,7 @@ TESTS = pathlib.Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / "crosslang"), str(TESTS)]
 
 from cluster_load import API
+from harness import COMPARED_ETCD, etcd_name
 from library import make_stubs
 from progress.failures import ACTIVITIES, FAULTS, Site
 from support import slow_sync
@@ -56,7 +57,7 @@ def main() -> None:
         tools = (slow_sync.build(folder), go_worker(folder / "go"))
         with concurrent.futures.ProcessPoolExecutor(arguments.jobs, multiprocessing.get_context("spawn")) as pool:
             runs = {row: [(kind, pool.submit(measure, kind, *row, seconds, *tools)) for kind in SERVERS * rounds] for row in rows}
-            print(f"Seconds without a {' / '.join(ACTIVITIES)}, within {seconds:.0f} s\n")
+            print(f"Seconds without a {' / '.join(ACTIVITIES)}, within {seconds:.0f} s, beside {etcd_name(COMPARED_ETCD)}\n")
             print(f"| fault | at | {' | '.join(f'{language}, {kind}' for language in LANGUAGES for kind in SERVERS)} |")
             print("|---" * 6 + "|")
             for (fault, role), results in runs.items():

@@ -1,4 +1,4 @@
-"""Martlet against etcd 3.5 under real conditions: mutual TLS, slow disks, distant members,
+"""Martlet against etcd under real conditions: mutual TLS, slow disks, distant members,
 Kubernetes' requests, and large or cold stores. README.md in this folder describes the method.
 
 Prints a Markdown table for each case. The exit status is 1 if a server failed in any case.
@@ -39,7 +39,7 @@ from conditions.tools import Tools
 CASES = [case for module in (cluster_cases, member_cases, store_cases, gke_cases, eks_cases, eks_operations,
                              sizing_cases, space_cases, thread_cases)
          for case in module.CASES]
-HEADLINE = ["put", "get", "kubernetes", "kubernetes-sync-*", "kubernetes-rtt-*",
+HEADLINE = ["put", "get", "kubernetes", "kubernetes-next", "kubernetes-sync-*", "kubernetes-rtt-*",
             "larger-than-memory"]
 DISTINCT_OBJECTS = 10_000
 SMOKE_SIZE = Size(data=0.002, time=0.03, is_smoke=True)
@@ -48,7 +48,7 @@ SMOKE_ATTEMPTS = 4
 # Most of a smoke run is spent waiting for elections and leases.
 SMOKE_THREADS = 4
 # The smoke run includes etcd only in the setups of these cases.
-SMOKE_WITH_ETCD = {"kubernetes-rtt-2ms", "aged-start"}
+SMOKE_WITH_ETCD = {"kubernetes-rtt-2ms", "everyday-20", "aged-start"}
 
 
 def positive(text: str) -> float:
@@ -88,7 +88,9 @@ def parse_arguments() -> argparse.Namespace:
             options.cases |= found
     options.servers = [Server("Martlet", "martlet", harness.martlet_binary())]
     if not options.without_etcd:
-        options.servers.append(Server("etcd 3.5", "etcd", harness.etcd_program("etcd", "3.5")))
+        program = harness.etcd_program("etcd", harness.COMPARED_ETCD)
+        name = harness.etcd_name(harness.COMPARED_ETCD) if os.path.isfile(program) else "etcd"
+        options.servers.append(Server(name, "etcd", program))
     if options.baseline:
         options.servers.append(Server("baseline", "martlet", os.path.abspath(options.baseline)))
     for server in [] if options.list else options.servers:
@@ -117,7 +119,7 @@ def print_estimates(groups: list[list[Case]], servers: list[Server], rounds: int
         for case in group:
             count = len(servers_for(case.setup, servers))
             preparation = case.setup.seconds * count if case is group[0] else 0
-            measurement = case.seconds * count * case.rounds(rounds)
+            measurement = case.seconds * (1 if case.is_simultaneous else count) * case.rounds(rounds)
             total += preparation + measurement
             print(f"| {case.name} | {preparation:.0f} | {measurement:.0f} | {case.title} "
                   f"| {report.conditions(case)} |")

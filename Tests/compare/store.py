@@ -1,4 +1,4 @@
-"""What the store's format costs and saves: sizes on disk compared with etcd 3.5, and speed compared
+"""What the store's format costs and saves: sizes on disk compared with etcd, and speed compared
 with an earlier build, with and without encryption.
 
 usage: .build/venv/bin/python Tests/compare/store.py [--smoke] [--baseline DIR] [sizes] [speed]
@@ -89,7 +89,7 @@ def write(member, pairs, per_transaction=50, in_flight=8):
 
 def stored_bytes(kind, pairs):
     """The size of the database file, without what etcd allocates ahead."""
-    with harness.Member(kind, [QUOTA], release="3.5") as member:
+    with harness.Member(kind, [QUOTA], release=harness.COMPARED_ETCD) as member:
         write(member, pairs)
         member.stop()
         if kind == "martlet":
@@ -105,7 +105,7 @@ def sizes(smoke):
              f"{count:,} random values of 2 to 10 kB": random_values(count, range(2000, 10_001))}
     for length in [] if smoke else range(2000, 10_001, 1000):
         cases[f"{count:,} random values of {length:,} bytes"] = random_values(count, [length])
-    print("| size on disk, MB | written | etcd | Martlet | ratio |\n|---|---|---|---|---|")
+    print(f"| size on disk, MB | written | {harness.etcd_name(harness.COMPARED_ETCD)} | Martlet | ratio |\n|---|---|---|---|---|")
     for name, pairs in cases.items():
         pairs = list(pairs)
         written = sum(len(key) + len(value) for key, value in pairs)

@@ -1,4 +1,4 @@
-"""The pause in writes when three members switch from etcd 3.5 and back, and when etcd is killed and restarted on the same data."""
+"""The pause in writes when three members switch from etcd and back, and when etcd is killed and restarted on the same data."""
 
 import argparse
 import concurrent.futures
@@ -13,6 +13,7 @@ import time
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(TESTS / "crosslang"), str(TESTS)]
 
+from harness import COMPARED_ETCD, etcd_name
 from support.adoption import Writers
 from support.kubernetes_objects import field, objects
 from support.switching import BACK, FORWARD, SwitchedCluster
@@ -67,7 +68,8 @@ def main() -> None:
         # The file of an empty etcd already has 16 MiB.
         options.megabytes, options.rounds = [20], 1
     tempfile.tempdir = options.directory
-    print("| etcd's database | restart of etcd | to Martlet | back to etcd | rehearsal | until Martlet is ready |\n" + "|---" * 6 + "|")
+    print(f"| database of {etcd_name(COMPARED_ETCD)} | restart of etcd | to Martlet | back to etcd | rehearsal "
+          "| until Martlet is ready |\n" + "|---" * 6 + "|")
     for megabytes in options.megabytes:
         columns = zip(*(measure(megabytes) for _ in range(options.rounds)), strict=True)
         print(f"| {megabytes} MB |", *(f"{statistics.median(column):.1f} s |" for column in columns), flush=True)

@@ -1,8 +1,8 @@
 """The v2 API of Martlet beside etcd's own: sets and gets a second, on both in turn, several times.
 
 Prints the ratio for each load; absolute figures mean little on a shared machine. The last line says how busy the load
-generator was, which has one thread: near 100 % it would be what is measured. MARTLET_ETCD=3.5 compares with that
-release. `--smoke` runs everything once and briefly.
+generator was, which has one thread: near 100 % it would be what is measured.
+`--smoke` runs everything once and briefly.
 """
 
 import argparse
@@ -72,7 +72,7 @@ def main() -> None:
                                   load(member, "/app/key", count, clients, *sets))
                         table.add(f"get, {who}, calls/s", kind,
                                   load(member, "/app/key", count, clients))
-    table.print({})
+    table.print({}, v2_requests.V2_RELEASE)
     print(f"load generator: busy for {busiest:.0%} of the time at most")
 
 

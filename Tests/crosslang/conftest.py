@@ -1,3 +1,4 @@
+import os
 import signal
 
 import pytest
@@ -13,6 +14,11 @@ pytest_plugins = ["support.order", "support.outcomes", "support.tiers"]
 # interrupt.
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+def pytest_report_header():
+    if "MARTLET_ETCD" in os.environ:
+        return f"compared with {harness.etcd_name()}"
 
 
 @pytest.fixture(scope="session")

@@ -17,6 +17,8 @@ import tempfile
 import time
 import urllib.request
 
+from etcd_releases import COMPARED_ETCD, ETCD_FOLDERS, ETCD_RELEASE, adapted_flags, etcd_name, etcd_program, is_older  # noqa: F401
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 START_SECONDS = 60
 STOP_SECONDS = 30
@@ -25,17 +27,6 @@ LOGIN_SECONDS = 10
 REQUEST_SECONDS = 20
 # For clusters whose test needs the leader to stay: a stall of a few seconds causes no election.
 STEADY = "--election-timeout=5000"
-
-# Where the programs of each release of etcd are: Debian's own, and that of Debian's next release,
-# which Tests/install unpacks.
-ETCD_FOLDERS = {"3.4": ROOT / ".build/etcd/usr/bin", "3.5": ROOT / ".build/newer-etcd/usr/bin"}
-# Which of them a test runs as the server when it does not say.
-ETCD_RELEASE = os.environ.get("MARTLET_ETCD", "3.4")
-
-
-def etcd_program(name: str, release: str = ETCD_RELEASE) -> str:
-    """The path of `etcd`, `etcdctl` or, since 3.5, `etcdutl`."""
-    return str(ETCD_FOLDERS[release] / name)
 
 
 def martlet_binary() -> str:
@@ -137,7 +128,7 @@ class Member:
             f"--listen-peer-urls={peer}",
             f"--initial-advertise-peer-urls={peer}",
             f"--initial-cluster={self.initial_cluster or f'{self.name}={peer}'}",
-            *self.flags,
+            *(adapted_flags(self.flags, self.release) if self.kind == "etcd" else self.flags),
         ]
 
     def start(self, wait: bool = True) -> "Member":
@@ -152,7 +143,7 @@ class Member:
 
     def predates(self, release: str) -> bool:
         """Whether this is an etcd of an older release; Martlet predates none."""
-        return self.kind == "etcd" and self.release < release
+        return self.kind == "etcd" and is_older(self.release, release)
 
     def is_healthy(self) -> bool:
         try:

@@ -75,7 +75,7 @@ class Outcome:
 class Side:
     """A lone member, or a cluster that is asked through a follower."""
 
-    def __init__(self, kind: str, size: int, methods: list[Method], release: str = "3.5"):
+    def __init__(self, kind: str, size: int, methods: list[Method], release: str = harness.COMPARED_ETCD):
         self.kind = kind
         self.size = size
         self.methods = {str(method): method for method in methods}

@@ -22,13 +22,13 @@ SOMETIMES = {"error", "grpc_code", "http_code", "http_status"}
 @pytest.fixture
 def both():
     """A fresh Martlet and a fresh etcd."""
-    with harness.Member("martlet") as ours, harness.Member("etcd", release="3.5") as theirs:
+    with harness.Member("martlet") as ours, harness.Member("etcd", release=harness.COMPARED_ETCD) as theirs:
         yield ours, theirs
 
 
 @pytest.fixture(scope="module")
 def etcd():
-    with harness.Member("etcd", release="3.5") as member:
+    with harness.Member("etcd", release=harness.COMPARED_ETCD) as member:
         yield member
 
 

@@ -12,7 +12,7 @@ import urllib.request
 
 import pytest
 
-from harness import Cluster, Member, etcdctl, free_port
+from harness import COMPARED_ETCD, Cluster, Member, etcdctl, free_port
 from test_etcdctl_tls import SecureServer, files  # noqa: F401
 from test_gateway import post
 
@@ -86,7 +86,7 @@ def test_livez_and_readyz():
                            "?exclude=nonsense&exclude=linearizable_read&verbose",
                            "?exclude=data_corruption,linearizable_read&verbose")
              if "non_learner" not in path]
-    with Member("martlet") as ours, Member("etcd", release="3.5") as theirs:
+    with Member("martlet") as ours, Member("etcd", release=COMPARED_ETCD) as theirs:
         failures = scrape_failures(ours)
         # A full disk is no reason to send clients elsewhere, or to restart.
         for raised in (None, "NOSPACE", "CORRUPT"):

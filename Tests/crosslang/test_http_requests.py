@@ -5,7 +5,7 @@ import socket
 
 import pytest
 
-from harness import Member
+from harness import COMPARED_ETCD, Member
 from http_requests import DIFFERENCES, TABLE, get
 from test_gateway import plain, post
 
@@ -92,7 +92,7 @@ def all_answers(member):
 @pytest.fixture(scope="module")
 def compared():
     # etcd allows all origins by default.
-    with Member("martlet", ["--cors=*"]) as ours, Member("etcd", release="3.5") as theirs:
+    with Member("martlet", ["--cors=*"]) as ours, Member("etcd", release=COMPARED_ETCD) as theirs:
         yield all_answers(ours), all_answers(theirs)
 
 

@@ -6,14 +6,14 @@ import json
 
 import pytest
 
-from harness import Member
+from harness import COMPARED_ETCD, Member
 from test_gateway import plain, post
 from websocket_client import BINARY, CLOSE, CONTINUATION, PING, PONG, TEXT, WebSocket
 
 
 @pytest.fixture(scope="module", params=["etcd", "martlet"])
 def member(request):
-    with Member(request.param, release="3.5") as running:
+    with Member(request.param, release=COMPARED_ETCD) as running:
         yield running
 
 

@@ -7,6 +7,7 @@ import re
 import urllib.parse
 
 import harness
+from etcd_releases import has_v2_api
 from cluster_load import eventually
 
 # Says that a request's body is a form.
@@ -22,7 +23,11 @@ LEFT = re.compile(r'"ttl":(\d{4,})')
 EXPIRATION = re.compile(r'"expiration":"[-0-9T:.]+Z"')
 
 
-def v2_etcd(release: str = harness.ETCD_RELEASE) -> harness.Member:
+# The chosen etcd, or else the last one with the v2 API.
+V2_RELEASE = harness.ETCD_RELEASE if has_v2_api(harness.ETCD_RELEASE) else "3.5"
+
+
+def v2_etcd(release: str = V2_RELEASE) -> harness.Member:
     """An etcd that serves the v2 API; not started."""
     return harness.Member("etcd", ["--enable-v2"], release=release)
 

@@ -52,7 +52,7 @@ class Size:
 
 class Member(harness.Member):
     def __init__(self, server: Server, name: str, flags: list[str], is_relayed: bool):
-        super().__init__(server.kind, flags, name=name)
+        super().__init__(server.kind, flags, name=name, release=harness.COMPARED_ETCD)
         self.program = server.program
         self.data = pathlib.Path(self.directory, "data")
         self.health_port = harness.free_port()

@@ -16,7 +16,10 @@ from conditions import thread_cases
 from conditions.report import Result
 
 GUIDES = harness.ROOT / "Sources/Guides"
-SERVERS = ("Martlet", "etcd 3.5")
+
+
+def servers() -> tuple[str, str]:
+    return "Martlet", harness.etcd_name(harness.COMPARED_ETCD)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -27,7 +30,7 @@ class Row:
     depends_on: str
 
     def medians(self, results: dict[str, Result]) -> list[float]:
-        return [statistics.median(results[self.case].values(server, self.figure)) for server in SERVERS]
+        return [statistics.median(results[self.case].values(server, self.figure)) for server in servers()]
 
     def ratio(self, results: dict[str, Result]) -> float:
         """Above 1 if Martlet is better."""
@@ -39,6 +42,7 @@ RATES = [
     Row("put", "rate", "puts of 256 bytes", "enough clients to form batches"),
     Row("get", "rate", "linearizable gets", "batches; the clients' share of the cores"),
     Row("kubernetes", "rate", "Kubernetes' mix", "batches; the size of the objects"),
+    Row("kubernetes-next", "rate", "the mix of Kubernetes 1.38", "also the delay of watches"),
     Row("kubernetes-rtt-40ms", "rate", "the mix, round trips of 40 ms", "round trips per request"),
     Row("put-1mb", "rate", "puts of 1 MB", "the disk's bandwidth"),
     Row("text-1mb", "rate", "gets of 1 MB of text", "decompression, which etcd does not need"),
@@ -48,6 +52,8 @@ TABLES = {
     "requests per second": RATES,
     "milliseconds": [
         Row("kubernetes", "request_p99_ms", "p99 of Kubernetes' mix at full load", "the throughput"),
+        Row("kubernetes-next", "get_p99_ms", "p99 of a consistent GET in the mix of Kubernetes 1.38", "the delay of watches"),
+        Row("kubernetes-next", "progress_p99_ms", "p99 delay of requested progress in that mix", "the events that precede it"),
         Row("failover", "write_max_ms", "longest pause in writes when the leader's process is killed",
             "the leader's machine staying reachable"),
     ],
@@ -107,7 +113,7 @@ CASES = {"all": COMPARED_CASES | EFFICIENCY_CASES | SIZING_CASES, "efficiency": 
 
 
 def table(heading: str, rows: list[Row], results: dict[str, Result]) -> str:
-    lines = [f"| {heading} | {' | '.join(SERVERS)} | ratio | it depends on |", "|---|---|---|---|---|"]
+    lines = [f"| {heading} | {' | '.join(servers())} | ratio | it depends on |", "|---|---|---|---|---|"]
     for row in rows:
         ours, theirs = row.medians(results)
         lines.append(f"| {row.label} | {number(ours)} | {number(theirs)} | {row.ratio(results):.1f} | {row.depends_on} |")
@@ -127,7 +133,7 @@ def chart(results: dict[str, Result]) -> str:
                   f'<rect x="{left}" y="{y}" width="{ratio * unit:.0f}" height="20" fill="#f05138"/>',
                   f'<text x="{left + max(1, ratio) * unit + 8:.0f}" y="{y + 15}">{ratio:.1f}</text>']
     parts += [f'<path d="M{left + unit:.0f} {top - 6}V{bottom}" stroke="black" stroke-dasharray="4 3"/>',
-              f'<text x="{left + unit:.0f}" y="{bottom + 16}" text-anchor="middle">{SERVERS[1]}</text>']
+              f'<text x="{left + unit:.0f}" y="{bottom + 16}" text-anchor="middle">{servers()[1]}</text>']
     size = f'width="660" height="{bottom + 28}"'
     return "\n".join([f'<svg xmlns="http://www.w3.org/2000/svg" {size} font-family="sans-serif" font-size="14">',
                       *parts, "</svg>\n"])
@@ -136,7 +142,7 @@ def chart(results: dict[str, Result]) -> str:
 def sizing_table(heading: str, columns: dict[str, str], rows: dict[str, str], results: dict[str, Result]) -> str:
     lines = [[heading, *columns.values()], ["---"] * (1 + len(columns))]
     for figure, label in rows.items():
-        cells = (results[case].values(SERVERS[0], figure) for case in columns)
+        cells = (results[case].values(servers()[0], figure) for case in columns)
         lines.append([label, *(number(statistics.median(values)) if values else "" for values in cells)])
     return "".join(f"| {' | '.join(line)} |\n" for line in lines)
 

@@ -59,7 +59,7 @@ def time_etcdctl(servers: Deployment, *arguments: str) -> Figures:
     servers.require_running()
     warm_cache(servers)
     before = clocks()
-    done = subprocess.run([harness.etcd_program("etcdctl", "3.5"), *servers.client_flags(member),
+    done = subprocess.run([harness.etcd_program("etcdctl", harness.COMPARED_ETCD), *servers.client_flags(member),
                            "--dial-timeout=1m", f"--command-timeout={WAIT_SECONDS}s", *arguments],
                           env={}, capture_output=True, text=True, check=False, timeout=WAIT_SECONDS)
     servers.require_running()

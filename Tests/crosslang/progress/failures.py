@@ -10,7 +10,7 @@ import urllib.request
 
 from cluster_load import API, eventually, leader_among
 from cluster_network import CLIENT_PORT, Namespace, NetworkMember, Switch
-from harness import Cluster
+from harness import COMPARED_ETCD, Cluster
 from support.load_clients import repeating
 from support.slow_sync import DISK_FAULTS, FaultyDisk
 from swift_client.administrator import Administrator
@@ -31,7 +31,7 @@ class Site(Cluster):
     """The members and the clients have namespaces of their own. Only the links between members become faulty."""
 
     def __init__(self, kind: str, api: API, slow_sync: str, flags: list[str] | None = None):
-        super().__init__(kind, release="3.5", flags=flags)
+        super().__init__(kind, release=COMPARED_ETCD, flags=flags)
         self.api = api
         self.disks = {member: FaultyDisk(member, slow_sync) for member in self.members}
         self.outside = Namespace(len(self.members) + 1)

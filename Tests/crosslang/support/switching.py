@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 
 from cluster_load import eventually
 from guide_blocks import Block, missing_line, section_blocks
-from harness import ETCD_FOLDERS, ROOT, etcd_program
+from harness import COMPARED_ETCD, ROOT, etcd_program
 from managed import environment, program
 
 from support import go
@@ -18,13 +18,14 @@ from support.adoption import OldCluster, OldMember
 GUIDE = ROOT / "Sources/Guides/migrating.md"
 FORWARD = ("Prepare", "Switch")
 BACK = "With the current data"
-PROGRAMS = {"etcd": etcd_program("etcd", "3.5"), "martlet": program("martlet")}
+PROGRAMS = {"etcd": etcd_program("etcd", COMPARED_ETCD), "martlet": program("martlet")}
 
 
 class SwitchedCluster(OldCluster):
     """It begins as etcd."""
 
-    def __init__(self, security: str = "own", flags: tuple[str, ...] = (), size: int = 3, release: str = "3.5"):
+    def __init__(self, security: str = "own", flags: tuple[str, ...] = (), size: int = 3,
+                 release: str = COMPARED_ETCD):
         super().__init__(security, size, ("--bcrypt-cost=4", *flags))
         self.programs = PROGRAMS | {"etcd": etcd_program("etcd", release)}
         for member in self.old:
@@ -32,7 +33,8 @@ class SwitchedCluster(OldCluster):
         self.urls = [member.old_url for member in self.old]
         self.variables = environment(self.home) | {
             "SHARED": str(self.home), "ETCDCTL_COMMAND_TIMEOUT": "20s", "ETCDCTL_DIAL_TIMEOUT": "20s"}
-        self.variables["PATH"] = f"{pathlib.Path(PROGRAMS['martlet']).parent}:{ETCD_FOLDERS['3.5']}:{self.variables['PATH']}"
+        folders = [str(pathlib.Path(PROGRAMS[name]).parent) for name in ("martlet", "etcd")]
+        self.variables["PATH"] = ":".join([*folders, self.variables["PATH"]])
         for name, _, value in (flag.partition("=") for flag in self.old_flags):
             self.variables[f"ETCDCTL_{name[2:].upper()}"] = value
 
