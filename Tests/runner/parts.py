@@ -21,7 +21,7 @@ SLOWEST_TARGETS = "^(MVCC|Raft|Simulation|Storage)Tests"
 # Takes over a minute. The gate checks the simulator's reach with the injected bugs.
 COVERAGE_TEST = "everyNamedStateIsReached"
 BENCHMARKS = ("switch", "compare", "compare_cluster", "failover", "library", "v2", "store", "backup", "real", "load", "handshakes",
-              "recovery", "memory", "partial", "apply", "isolation")
+              "recovery", "memory", "partial", "apply", "isolation", "sizes")
 FUZZERS = ("proto", "bolt", "http1", "websocket", "json", "v2")
 # The cases of Tests/systems/run.
 SYSTEMS = ("debian-13", "debian-sid", "oldest-libraries", "newest-libraries", "swift-build", "processors", "oldest-python")

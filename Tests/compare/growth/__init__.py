@@ -1,0 +1,1 @@
+"""The cases of sizes.py, and the code that runs them."""
