@@ -49,7 +49,7 @@ struct VersionList {
   /// The list with the time and author of each version. They are omitted where the server does not provide them.
   func json(of key: [UInt8], _ connection: Connection) async -> JSONValue {
     let changes = versions.map { Martletpb.KeyChange(key: key, revision: $0.revision) }
-    let origins = try? await connection.origins(of: changes)
+    let origins = try? await connection.waitingForRate.origins(of: changes)
     let versions = versions.enumerated().map { index, version -> JSONValue in
       let origin = origins?[index] ?? .init()
       return [
