@@ -55,7 +55,7 @@ REASONS: dict[str, str | dict[str, str]] = {
     "lease keep-alive": f"{WHOLE_ANSWER}; continues if the server recovers before the lease "
                         "expires (etcdctl prints `expired or revoked` and exits with 0)",
     "get --count-only": {"3.5": "also supports -w json"},
-    "make-mirror": "sends transactions instead of single puts, and retries while the "
+    "make-mirror": "sends transactions of one or more revisions instead of single puts, and retries while the "
                    "destination is unavailable; fails if the destination has keys that the source lacks",
     "check perf": PROGRESS,
     "check datascale": PROGRESS,

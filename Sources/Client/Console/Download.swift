@@ -35,7 +35,8 @@ enum Download: Equatable, Sendable {
           for try await piece in store.client.maintenance.snapshot() {
             try await writer.write(piece.bytes)
           }
-        case .export(let prefix): try await export(prefix, store.connection.waitingForRate, to: writer)
+        case .export(let prefix):
+          try await export(prefix, store.connection.waitingForRate, to: writer)
         }
       }
     )
