@@ -115,7 +115,7 @@ final class CallExecutor: Sendable {
     /// Keeps the connection of the current attempt open.
     var use: EndpointUse?
     var renewalCount = 0
-    /// The last failure other than a timeout.
+    /// The last failure other than a timeout, and other than an unreachable endpoint after a failed TLS handshake.
     var reason: ClientError?
 
     var remaining: Duration? { end.map { ContinuousClock.now.duration(to: $0) } }
@@ -206,14 +206,18 @@ final class CallExecutor: Sendable {
     }
     noteHealth(endpoint, failure)
     let isUncertain: Bool = call.effect == .write && failure.outcome != .notDone
+    // A member that rejects a certificate explains the failure better than one that is down.
+    let isSecondary: Bool =
+      call.reason?.fault?.kind.isOfTLS == true && failure.fault?.kind.isOfTLS != true
+      && failure.code == .unavailable && !error.mayHaveBeenProcessed
     guard failure.recovery.repeats(isUncertain ? .uncertainWrite : .call),
       call.remaining.map({ $0 > .zero }) ?? true
     else {
       // The error that caused the retries is more informative than the timeout.
-      throw failure.code == .deadlineExceeded && failure.outcome == .notDone
+      throw isSecondary || failure.code == .deadlineExceeded && failure.outcome == .notDone
         ? call.reason ?? failure : failure
     }
-    if failure.code != .deadlineExceeded { call.reason = failure }
+    if failure.code != .deadlineExceeded, !isSecondary { call.reason = failure }
     call.observation?.retried(failure)
     if call.backoff.isRoundOver(of: call.endpointName == nil ? endpoints.count : 1) {
       try await pause(call.backoff.nextPause(), until: call.end, after: call.reason ?? failure)
