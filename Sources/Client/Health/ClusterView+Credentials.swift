@@ -90,7 +90,7 @@ extension ClusterView {
     let users = report.outdated.compactMap(\.certificate?.user).filter { seen.insert($0).inserted }
       .sorted()
     let retire = Remedy("Then retire the old authorities:", "martletctl authority retire")
-    guard let first = users.first else {
+    guard let first = report.outdated.first(where: { $0.user == users.first }) else {
       return [
         Problem(
           .oldAuthoritiesTrusted,
@@ -103,8 +103,8 @@ extension ClusterView {
     let others = users.count > Self.namedMax ? ["\(users.count - Self.namedMax) more"] : []
     let names = Wording.list(users.prefix(Self.namedMax).map(Wording.printable) + others)
     let issue = Remedy(
-      "Give each of them a new certificate with the new ca.pem; `martletctl authority status` has the details. For an administrator, add --output-config FILE:",
-      "martletctl user certificate \(ShellText.argument(first, or: "NAME")) --force"
+      "Clients that renew their certificates follow by themselves. Give each of the others a new certificate with the new ca.pem; `martletctl authority status` has the details. For an administrator, add --output-config FILE:",
+      Problem.issueCommand(first)
     )
     return [
       Problem(

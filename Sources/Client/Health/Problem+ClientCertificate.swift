@@ -44,12 +44,17 @@ extension Problem {
     )
   }
 
-  /// Keeps the validity, unless it is the default of a year.
-  private static func issueCommand(_ notice: Martletpb.CertificateNotice) -> String {
+  /// Keeps the validity, and whether the holder may renew the certificate. The defaults are a year, and renewable without `--ttl`.
+  static func issueCommand(_ notice: Martletpb.CertificateNotice) -> String {
     let seconds: Int128 = Int128(notice.expires) - Int128(notice.certificate?.issued ?? 0)
     let hours: Int128 = max(1, (seconds + 1800) / 3600)
+    let isRenewable: Bool = CertificateSerial(notice.certificate?.serial ?? "").isRenewable
+    let flags: String =
+      hours == 365 * 24
+      ? (isRenewable ? "" : " --renewable=false")
+      : " --ttl \(hours)h" + (isRenewable ? " --renewable" : "")
     return "martletctl user certificate \(ShellText.argument(notice.user, or: "NAME")) --force"
-      + (hours == 365 * 24 ? "" : " --ttl \(hours)h")
+      + flags
   }
 
   private static func remedies(for notice: Martletpb.CertificateNotice) -> [Remedy] {

@@ -332,6 +332,27 @@ import Testing
     #expect(assessment.commands.isEmpty == (expiry == nil))
   }
 
+  @Test(
+    arguments: [
+      (365, true, ""), (365, false, " --renewable=false"), (30, true, " --ttl 720h --renewable"),
+      (30, false, " --ttl 720h"),
+    ] as [(Int64, Bool, String)]
+  )
+  func theRemedyIssuesTheSameKindOfCertificate(days: Int64, isRenewable: Bool, flags: String) {
+    let record = Martletpb.CertificateRecord(
+      serial: isRenewable ? CertificateSerial.original().text : String(repeating: "5", count: 40),
+      user: "alice",
+      issued: testTime - days * 86_400 + 60,
+      expires: testTime + 60
+    )
+    let assessment = Assessment(
+      [EndpointResult("e", .view(ClusterView("a") { $0.isManaged = true }))],
+      certificate: .init(file: "c.pem", record: record),
+      now: testTime
+    )
+    #expect(assessment.commands == ["martletctl user certificate alice --force" + flags])
+  }
+
   /// With a password, a member without a leader describes nothing.
   @Test func aLeaderlessStrangerBesideTheOnlyVoterIsAWarning() {
     func health(beside view: ClusterView) -> Assessment.Health {

@@ -10,7 +10,7 @@ import subprocess
 import managed
 import pytest
 from cluster_load import eventually
-from harness import STEADY
+from harness import STEADY, free_port
 from managed import ManagedCluster
 from support.credentials import Files, add_user, issue, listed, wait_until_rejected
 from support.releases import run_release
@@ -53,7 +53,7 @@ def test_a_renewal_changes_only_the_certificate_and_adds_no_record(single, tmp_p
     assert "permission denied" in run(single, files, "get", "other").stderr
     assert first.is_accepted(single.members[0])
     [record] = listed(single, "certificate", "--user", "app")
-    assert (record["serial"][:16], record["issued_by"]["user"]) == (results[2]["serial"][:16], "root")
+    assert (record["serial"][:16], record["issued_by"]["user"]) == (results[2]["serial"][:16], "root") and record["renewable"]
 
 
 def test_a_configuration_file_and_a_file_with_the_key_are_renewed(single, tmp_path):
@@ -95,6 +95,9 @@ def test_refusals(single, tmp_path):
         final = issue(single, "guest", tmp_path / str(index), flag)
         assert run(single, final, "put", "load", "v").returncode == 0
         assert "without the right to renew" in run(single, final, "certificate", "renew", "--force").stderr
+    assert [record["renewable"] for record in listed(single, "certificate", "--user", "guest")] == [False, False]
+    assert "--renewable=false" in single.ctl("user", "certificate", "guest", "--renewable", "false", check=False).stderr.split("\n")[1]
+    assert "needs --cert and --key" in single.ctl("--config=", "certificate", "renew", at=single.members[0], check=False).stderr
     for flags, text in (([], "can renew"), (["--ttl=1h"], "cannot renew")):
         assert text in single.ctl("user", "certificate", "guest", f"--output-dir={tmp_path}", "--force", *flags).stdout
     files = new_client(single, "mistaken", tmp_path)
@@ -111,16 +114,35 @@ def test_refusals(single, tmp_path):
             assert (response.status, b"BEGIN" in response.read()) == (status, status == 200), path
 
 
-def test_a_rotation_lists_a_certificate_and_its_successor_once(tmp_path):
+def test_a_certificate_that_has_ended_is_named_as_the_cause(single, tmp_path):
+    revoked = new_client(single, "ended", tmp_path)
+    expired = issue(single, "ended", tmp_path / "expired", "--ttl=1s", "--renewable")
+    eventually("the expiry", lambda: "expired at" in run(single, expired, "--command-timeout=1s", "certificate", "renew").stderr)
+    single.ctl("certificate", "revoke", f"--file={revoked.certificate}", "--yes")
+    wait_until_rejected(revoked, single.members[0])
+    stopped, running = f"https://127.0.0.1:{free_port()}", single.members[0].endpoint
+    for endpoints in (f"{running},{stopped}", f"{stopped},{running}"):
+        done = single.ctl(*revoked.flags, f"--endpoints={endpoints}", "--command-timeout=4s", "certificate", "renew", check=False)
+        assert "rejected our certificate" in done.stderr and "if the certificate is revoked" in done.stderr, done.stderr
+
+
+def test_a_rotation_lists_each_certificate_once_with_the_state_of_its_renewal(tmp_path):
     with ManagedCluster(1) as cluster:
         member, files = cluster.members[0], new_client(cluster, "app", tmp_path)
+        new_client(cluster, "guest", tmp_path, "--renewable=false")
         first = files.copy(tmp_path / "first")
-        serial = renew(cluster, files, "--force")["serial"][:16]
+        renew(cluster, files, "--force")
         cluster.ctl("authority", "rotate")
+
+        def row(user):
+            [line] = [line for line in cluster.ctl("authority", "status").stdout.splitlines() if f" {user} " in line]
+            return " ".join(line.split()[3:])
+
         with contextlib.closing(first.connect(member)) as old, contextlib.closing(files.connect(member)) as new:
             assert old.is_served() and new.is_served()
-            [row] = [line for line in cluster.ctl("authority", "status").stdout.splitlines() if serial in line]
-        assert row.endswith("connected now")
+            assert row("app") == "not yet connected now" and row("guest").startswith("not renewable")
+            assert renew(cluster, files)["renewed"]
+            assert row("app") == "yes connected now"
 
 
 def test_a_kill_at_any_rename_and_a_failed_write_leave_working_files(tmp_path):

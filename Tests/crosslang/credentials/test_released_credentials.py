@@ -48,7 +48,7 @@ def test_a_restore_keeps_all_successors_of_a_certificate_revoked(tmp_path, is_re
         kept, stolen = (issue(cluster, "app", tmp_path / name) for name in ("kept", "stolen"))
         kept_successor, successor = kept.copy(tmp_path / "kept-successor"), stolen.copy(tmp_path / "successor")
         for files in (kept_successor, successor):
-            cluster.eventually(*files.flags, "certificate", "renew", "--force")
+            cluster.eventually(*files.flags, "certificate", "renew", "--force", at=cluster.members[0])
         cluster.ctl("certificate", "revoke", f"--file={stolen.certificate}", "--yes")
         later = issue(cluster, "app", tmp_path / "later")
         cluster.ctl("snapshot", "save", str(snapshot))

@@ -75,8 +75,12 @@ extension Invocation {
 
   /// The only argument. Throws `complaint` when there is not exactly one.
   func onlyArgument(or complaint: String) throws -> String {
-    guard arguments.count == 1 else { throw Failure.badArguments(complaint) }
-    return arguments[0]
+    if arguments.count == 1 { return arguments[0] }
+    guard let value = arguments.first(where: ["true", "false"].contains),
+      let flag = command.flags.last(where: { $0.kind == .bool && flags.isSet($0.name) })
+    else { throw Failure.badArguments(complaint) }
+    throw Failure.badArguments(complaint)
+      .adding("the value of a Boolean flag needs an equals sign, as in --\(flag.name)=\(value)")
   }
 }
 

@@ -22,6 +22,10 @@ enum CredentialText {
     record.revoked != 0 ? "revoked" : record.expires < WallClock.seconds() ? "expired" : "valid"
   }
 
+  private static func isRenewable(_ record: Martletpb.CertificateRecord) -> Bool {
+    CertificateSerial(record.serial).isRenewable
+  }
+
   static func state(_ token: Martletpb.TokenRecord) -> String {
     if token.isUsed { return "used" }
     return token.revoked != 0
@@ -32,13 +36,14 @@ enum CredentialText {
 
   static func table(_ records: [Martletpb.CertificateRecord], showsState: Bool = true) -> TextTable
   {
-    let headings = ["SERIAL", "USER", "GENERATION", "ISSUED", "EXPIRES", "ISSUED BY"]
+    let headings = ["SERIAL", "USER", "GENERATION", "ISSUED", "EXPIRES", "RENEWABLE", "ISSUED BY"]
     return TextTable(
       headings: headings + (showsState ? ["STATE"] : []),
       rows: records.map { record in
         [
           short(record.serial), Printer.name(record.user), "\(record.generation)",
-          time(record.issued), time(record.expires), text(record.issuer),
+          time(record.issued), time(record.expires), isRenewable(record) ? "yes" : "no",
+          text(record.issuer),
         ] + (showsState ? [state(record) + revoker(record.revoker)] : [])
       }
     )
@@ -59,18 +64,22 @@ enum CredentialText {
   }
 
   /// A certificate and its successors have the same short serial number, so they share a row with the latest expiry and use.
-  static func table(_ notices: [Martletpb.CertificateNotice]) -> TextTable {
+  /// `renewed` has the short serial numbers of those that have a successor from the newest authority.
+  static func table(_ notices: [Martletpb.CertificateNotice], renewed: Set<String>) -> TextTable {
     let serials: [String] = notices.map { short($0.certificate?.serial ?? "") }
     var families: [String: [Martletpb.CertificateNotice]] =
       Dictionary(zip(serials, notices.map { [$0] }), uniquingKeysWith: +)
     return TextTable(
-      headings: ["SERIAL", "USER", "EXPIRES", "LAST USED"],
+      headings: ["SERIAL", "USER", "EXPIRES", "RENEWED", "LAST USED"],
       rows: serials.compactMap { serial in
         guard let family = families.removeValue(forKey: serial) else { return nil }
         let lastUsed: Int64 = family.map(\.lastUsed).max() ?? 0
         let use: String = lastUsed == 0 ? "not since the members started" : time(lastUsed)
+        let renewal: String =
+          renewed.contains(serial)
+          ? "yes" : family[0].certificate.map(isRenewable) == true ? "not yet" : "not renewable"
         return [
-          serial, Printer.name(family[0].user), time(family.map(\.expires).max() ?? 0),
+          serial, Printer.name(family[0].user), time(family.map(\.expires).max() ?? 0), renewal,
           family.contains(where: \.isConnected) ? "connected now" : use,
         ]
       }
@@ -93,7 +102,7 @@ enum CredentialText {
       [
         ("serial", .string(record.serial)), ("user", .string(record.user)),
         ("generation", .integer(Int64(clamping: record.generation))),
-        ("state", .string(state(record))),
+        ("state", .string(state(record))), ("renewable", .bool(isRenewable(record))),
       ] + history(record.issued, record.expires, record.issuer, record.revoked, record.revoker)
     )
   }

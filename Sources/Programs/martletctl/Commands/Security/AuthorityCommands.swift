@@ -119,15 +119,29 @@ enum AuthorityCommands {
       lines.append("Waiting for:   \(try await names(of: report.awaitedIDs, invocation))")
     }
     if state.isRotating {
-      lines.append(users(of: report, "These certificates are still from an old authority:"))
+      let heading: String = "These certificates are still from an old authority:"
+      lines.append(await users(of: report, heading, invocation))
     }
     invocation.printer.message(response) { Streams.print(lines.joined(separator: "\n")) }
   }
 
-  private static func users(of report: Martletpb.AuthorityReport, _ heading: String) -> String {
+  private static func users(
+    of report: Martletpb.AuthorityReport,
+    _ heading: String,
+    _ invocation: Invocation
+  ) async -> String {
     guard !report.outdated.isEmpty else { return "No known client depends on an old authority." }
-    return heading + "\n"
-      + CredentialText.columns(CredentialText.table(report.outdated), indent: "  ")
+    // Without the list, no certificate counts as renewed.
+    let list: Martletpb.ListCertificatesResponse? = try? await invocation.callCredentials(
+      "Credentials/ListCertificates",
+      Martletpb.ListCertificatesRequest(),
+      isRead: true
+    )
+    let newest: UInt64? = report.state?.generations.last?.number
+    let renewed: [String] = (list?.certificates ?? []).filter { $0.generation == newest }
+      .map { CredentialText.short($0.serial) }
+    let table: TextTable = CredentialText.table(report.outdated, renewed: Set(renewed))
+    return heading + "\n" + CredentialText.columns(table, indent: "  ")
   }
 
   private static func certificate(_ invocation: Invocation) async throws {
@@ -166,8 +180,8 @@ enum AuthorityCommands {
       Streams.print("Generation \(begun.generation) of the certificate authorities is active.")
       guard request.isUrgent else {
         let heading =
-          "Issue new certificates for these clients, with `martletctl user certificate`:"
-        Streams.print(users(of: report, heading))
+          "These clients must renew their certificates, or get new ones from `martletctl user certificate`:"
+        Streams.print(await users(of: report, heading, own.invocation))
         return Streams.print(
           "The old authorities are trusted until you run `martletctl authority retire`."
         )
@@ -247,7 +261,7 @@ enum AuthorityCommands {
     var own = OwnCredentials(invocation)
     report.outdated.removeAll { $0.certificate?.serial == own.certificate?.serial }
     if !report.outdated.isEmpty, !invocation.flags.bool("yes") {
-      Streams.warn(users(of: report, "These certificates will stop working:"))
+      Streams.warn(await users(of: report, "These certificates will stop working:", invocation))
       try await Confirmation.require("Retire the old authorities?", for: "the retirement")
     }
     if let certificate = own.certificate, certificate.issuer != state.generations.last?.name {

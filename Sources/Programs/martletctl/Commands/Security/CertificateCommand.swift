@@ -104,12 +104,13 @@ enum CertificateCommand {
           deadline: invocation.timeout
         )
       }
-    } catch let error as ClientError where error.code == .userNotFound {
-      throw Failure(error).adding("create the user with `martletctl user add NAME --no-password`")
+    } catch let error as ClientError where error.code == .other && error.outcome == .refused {
+      guard !error.isUnimplemented else { throw error }
+      throw Failure(.error, error.message)
     }
   }
 
-  /// Excludes a concurrent `certificate renew`, which would put a certificate for the old key beside the new key.
+  /// Excludes a concurrent `certificate renew`, which would put a certificate for the old key next to the new key.
   private static func write(_ files: [PrivateFiles.Content], certificateFile: String) throws {
     let lock: OpenFile? = AdminConfig.lockDirectory(of: certificateFile)
     defer { lock?.close() }

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import MartletBase
 import MartletClient
 import MartletFlags
 import MartletJSON
@@ -18,13 +19,31 @@ enum RenewalCommand {
     )
   ]
 
+  private static let remedy: String =
+    "an administrator can issue another with `martletctl user certificate`"
+
   private static func run(_ invocation: Invocation) async throws {
     try invocation.requireNoArguments()
+    guard !invocation.flags["cert"].isEmpty else {
+      throw Failure.badArguments("certificate renew needs --cert and --key, or --config")
+    }
+    if let own = OwnCredentials(invocation).certificate, own.notAfter < WallClock.seconds() {
+      throw Failure(
+        .error,
+        "the certificate expired at \(WallClock.text(own.notAfter)), so it cannot be renewed",
+        detail: remedy
+      )
+    }
     let force: Bool = invocation.flags.bool("force")
     let renewal: ClusterCredentials.Renewal = try await invocation.withConnection { connection in
       do throws(ClientError) {
         return try await connection.client.credentials.renewCertificate(force: force)
       } catch {
+        if error.fault?.kind == .tls || error.fault?.kind == .unknownAuthority {
+          throw Failure(error).adding(
+            "if the certificate is revoked, its user is deleted or its authority is retired, \(remedy)"
+          )
+        }
         guard error.outcome == .refused else { throw error }
         throw Failure(.error, error.message)
       }
