@@ -52,7 +52,15 @@ struct ClusterFileTests {
     ("roles: {r: {permissions: [{key: a, to: b, access: read}]}}", "line 1: `to` requires `from`"),
     (
       "roles: {r: {permissions: [{key: a, access: rw}]}}",
+      "line 1: access must be read, write or readwrite"
+    ),
+    (
+      "roles: {r: {permissions: [{key: a}]}}",
       "line 1: a permission needs `access`: read, write or readwrite"
+    ),
+    (
+      "limits: [{user: a, read-rate: 10MB/s}]",
+      "line 1: read-rate is always per second; omit the /s"
     ),
     (
       "roles:\n r:\n  permissions:\n  - {prefix: a, access: read}\n  - {from: a, to: b, access: write}",

@@ -185,7 +185,7 @@ def test_a_refused_file_changes_nothing(admin):
         ("settings:\n  auto-compaction-mode: revision\n  auto-compaction-retention: 24h\n", 1, "a number of revisions"),
     ]:
         dry, real = (admin.apply(ACCESS + rest, "--prune", *flags, code=code).stderr for flags in (["--dry-run"], []))
-        assert message in dry and message in real
+        assert message in dry and message in real and "rpc error" not in dry + real
     assert admin.export() == before
     forced = "settings: {backup-retention: 6m, require-encryption: true}"
     admin.apply(forced, "--force", "--dry-run", code=DRIFT)
@@ -195,13 +195,44 @@ def test_a_refused_file_changes_nothing(admin):
 def test_a_dry_run_asks_every_member_about_the_settings(tmp_path):
     backup = tmp_path / "backup"
     with ManagedCluster(1, flags=[STEADY], init_flags=[f"--setting-dirs={tmp_path}"]) as cluster:
-        strict = cluster.join("strict", "--auto-compaction-mode=revision")
+        strict = cluster.member("strict", cluster.invite(), ["--auto-compaction-mode=revision"]).start()
         cluster.eventually("status", "--wait=60s")
         before = cluster.ctl("cluster", "export").stdout
         for settings in (f"backup-url: 'file://{backup}'", "auto-compaction-mode: periodic, auto-compaction-retention: 24h"):
             done = cluster.ctl("apply", "--dry-run", "-", stdin=f"settings: {{{settings}}}", at=cluster.members[0], check=False)
             assert done.returncode == 1 and f"at {strict.name}: " in done.stderr, done.stderr
         assert cluster.ctl("cluster", "export").stdout == before
+
+
+def test_a_password_file_that_ends_with_a_blank_is_rejected(admin):
+    (admin.path.parent / "secret").write_text("root-password \n")
+    assert "secret ends with a blank" in admin.apply(ACCESS, code=INVALID).stderr
+
+
+def test_pruning_turns_the_backup_and_the_audit_log_off_only_by_force(tmp_path):
+    with Member("martlet", [f"--setting-dirs={tmp_path}"]) as member:
+        admin = Administrator(member, tmp_path)
+        for name, value in (("backup-url", f"file://{tmp_path}/backup"), ("audit-log", "audit.log")):
+            admin.ctl("setting", "set", name, value)
+            for flags in (["--dry-run"], []):
+                assert f"lacks the setting {name}" in admin.apply("settings: {}", "--prune", *flags, code=1).stderr
+            admin.apply("settings: {}")
+            admin.apply("users: {}", "--prune")
+            admin.apply(f"settings: {{{name}: '{value}', backup-retention: 9d}}", "--prune")
+            admin.apply(f"settings: {{{name}: '{value}'}}", "--prune")
+            assert admin.export()["settings"] == {name: value}
+            admin.apply("settings: {}", "--prune", "--force")
+            assert admin.export()["settings"] == {}
+
+
+def test_the_plan_names_the_certificates_that_it_revokes(tmp_path):
+    with ManagedCluster(1) as cluster:
+        cluster.eventually("status", "--wait=60s")
+        cluster.ctl("apply", "-", stdin="users: {shop-api: , other: }")
+        issue(cluster, "shop-api", tmp_path)
+        done = cluster.ctl("apply", "--prune", "--dry-run", "-", stdin="users: {shop_api: }", check=False)
+        assert done.returncode == DRIFT
+        assert done.stderr == "Warning: deleting user shop-api permanently revokes 1 valid certificate, even if the user is added again\n"
 
 
 def test_a_user_without_the_root_role_can_neither_export_nor_compare_passwords(admin):

@@ -144,11 +144,26 @@ package struct ClusterReader: Sendable {
     }
     // An existing limit proves the level without a report, which waits for members that do not respond.
     let isProven: Bool = present.state.limits.contains { $0.key.needsLevel9(for: $0.value) }
-    guard !lines.isEmpty, !isProven else { return nil }
-    let report: Martletpb.ClusterReportResponse? =
-      try await readIfServed("Reports/ClusterReport", Martletpb.ClusterReportRequest())
-    guard let report, report.featureLevel < 9 else { return nil }
+    guard !lines.isEmpty, !isProven, try await connection.lacksLevel9() else { return nil }
     return lines.min()
+  }
+
+  /// The number of valid certificates of each user whom the plan deletes. Only a managed cluster has any.
+  package func validCertificates(deletedBy plan: Plan) async throws -> [Name: Int] {
+    var deleted: Set<Name> = []
+    for case .deleteUser(let user) in plan.steps { deleted.insert(user) }
+    guard !deleted.isEmpty else { return [:] }
+    let list: Martletpb.ListCertificatesResponse
+    do throws(ClientError) {
+      list = try await read("Credentials/ListCertificates", Martletpb.ListCertificatesRequest())
+    } catch {
+      guard error.outcome == .refused else { throw error }
+      return [:]
+    }
+    let now: Int64 = SystemTime.wallNanoseconds / 1_000_000_000
+    let users: [Name] = list.certificates.filter { $0.revoked == 0 && $0.expires >= now }
+      .map { Name($0.user) }.filter(deleted.contains)
+    return Dictionary(users.map { ($0, 1) }, uniquingKeysWith: +)
   }
 
   /// The user as whom the cluster knows this connection, given the name in its credentials. Nil if that is unknown, as behind

@@ -29,6 +29,12 @@ extension ClusterFile {
           problems.add("cannot read \(Name(path)): \(error)", line: source.line)
           continue
         }
+        if bytes.last.map(" \t".utf8.contains) == true {
+          problems.add(
+            "\(Name(path)) ends with a blank; remove it, or use password-env if it is part of the password",
+            line: source.line
+          )
+        }
       }
       if let objection = Self.objection(toPassword: bytes) {
         problems.add("the password of \(name) \(objection)", line: source.line)

@@ -107,8 +107,9 @@ extension NodeReader {
 
   private mutating func access(_ node: YAMLNode?, at item: YAMLNode) -> Access? {
     let word: String? = node?.text?.lowercased()
+    let problem: String = node == nil ? "a permission needs `access`:" : "access must be"
     return Access.kinds.first { $0.description == word }
-      ?? refuse("a permission needs `access`: read, write or readwrite", at: node ?? item)
+      ?? refuse("\(problem) read, write or readwrite", at: node ?? item)
   }
 
   private mutating func user(_ node: YAMLNode) -> ClusterFile.User {
@@ -168,6 +169,8 @@ extension NodeReader {
         report("a \(kind.rawValue) has no limit of \(name), only of \(possible)", at: node)
       } else if let value, (0...resource.valueMax).contains(value), !isAmbiguous {
         values[resource] = value
+      } else if resource.isPerSecond, text.hasSuffix("/s") {
+        report("\(name) is always per second; omit the /s", at: node)
       } else {
         let form: String = resource.isSize ? "a size such as 1.5GiB" : "a number such as 1000"
         let bound: String = resource.valueMax < .max ? " up to \(resource.valueMax)," : ""

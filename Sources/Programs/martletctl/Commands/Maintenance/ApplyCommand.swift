@@ -17,7 +17,7 @@ struct ApplyCommand {
         "force",
         .bool,
         "",
-        "Store settings even if they are unusual, or a member cannot use them"
+        "Change settings even if that is unusual, or a member cannot use them"
       ),
       Flag("prune", .bool, "", "Remove what the file's sections lack, except root and the caller"),
     ],
@@ -28,6 +28,11 @@ struct ApplyCommand {
 
   /// Enough for 100,000 users with a role each.
   private static let fileBytesMax: Int = 16 << 20
+
+  /// The settings that pruning removes only with `--force`.
+  private static let protections: KeyValuePairs<String, String> = [
+    "audit-log": "the audit log", "backup-url": "the backup",
+  ]
 
   private let invocation: Invocation
   private let connection: Connection
@@ -85,6 +90,7 @@ struct ApplyCommand {
     if !isForced { try await checkSettings(of: review.plan, file) }
     let printer = ApplyPrinter(review, format: invocation.format)
     printer.printPlan()
+    ApplyPrinter.warn(ofRevocations: try await reader.validCertificates(deletedBy: review.plan))
     guard !invocation.flags.bool("dry-run") else {
       printer.printResult(isApplied: false)
       if review.plan.stages.isEmpty { return }
@@ -105,6 +111,14 @@ struct ApplyCommand {
   /// The safeguards of `setting set`, and the members' checks.
   private func checkSettings(of plan: Plan, _ file: ClusterFile) async throws {
     let settings: [String: String?] = plan.settings
+    // A setting that was made by hand is easily forgotten in the file.
+    for (setting, effect) in Self.protections where settings[setting] == .some(nil) {
+      throw Failure(
+        .error,
+        "\(name) lacks the setting \(setting), so --prune would turn off \(effect)",
+        detail: "add the setting to the file, or run `martletctl setting unset \(setting)` first"
+      )
+    }
     for case (let setting, let value?) in settings.sorted(by: { $0.key < $1.key }) {
       do {
         try await SettingCommands.check(
@@ -121,8 +135,15 @@ struct ApplyCommand {
       try await plan.trySettings(on: connection)
     } catch {
       guard case .setting(let setting, _, _) = error.step else { throw error }
-      throw locating(Failure(error.cause), at: setting, in: file)
+      throw locating(Self.failure(of: error), at: setting, in: file)
     }
+  }
+
+  /// A member's rejection needs no gRPC status in front of it.
+  private static func failure(of step: PlanRunner.StepFailure) -> Failure {
+    var failure = Failure(step.cause)
+    if step.cause.outcome == .refused { failure.message = step.cause.message }
+    return failure
   }
 
   private func locating(_ failure: Failure, at setting: String, in file: ClusterFile) -> Failure {
@@ -135,9 +156,12 @@ struct ApplyCommand {
     do {
       try await PlanRunner(connection, passwords: passwords, checksMembers: !isForced).run(plan)
     } catch let error as PlanRunner.StepFailure {
-      var failure = Failure(error.cause)
+      var failure: Failure = Self.failure(of: error)
       failure.message = "the step `\(error.step)` failed: \(failure)"
-      throw failure.adding("the plan may be partly applied; repeat the command to finish it")
+      let remedy: String = error.cause.outcome == .refused ? "correct the cause, and " : ""
+      throw failure.adding(
+        "the plan may be partly applied; \(remedy)repeat the command to finish it"
+      )
     }
     let changed: Set<String> = Set(plan.settings.keys)
     guard !changed.isEmpty, let list = try? await connection.client.settings.list() else { return }
