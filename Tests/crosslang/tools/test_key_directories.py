@@ -205,6 +205,9 @@ def test_diff_with_a_file_or_a_directory(store):
     assert store("diff", "shop/", "all.yaml") == store("diff", "shop/", "config", "--key-prefix=shop/") == changes
     assert store("diff", "shop/", "-", stdin=(store.folder / "all.yaml").read_text()) == changes
     assert store("diff", "shop/", "all.yaml", f"--rev={revision}") == ""
+    store("put", "shop/session", "x", "--ttl=1000")
+    assert store("diff", "shop/", "config", "--key-prefix=shop/") == changes
+    store("del", "shop/session")
     assert "add --key-prefix" in store.refused("diff", "shop/", "config")
     assert "neither a file nor a prefix" in store.refused("diff", "shop/", "al.yaml")
     store.put(**{"config/b": "3"})

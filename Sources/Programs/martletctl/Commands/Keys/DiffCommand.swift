@@ -71,7 +71,11 @@ enum DiffCommand {
           )
         }
         if let source {
-          return try await source.forEachDifference(prefix: prefix, at: revision, connection, add)
+          // A directory never has the keys with a lease.
+          let isDirectory: Bool = other.map(KeySource.isDirectory) ?? false
+          return try await source.forEachDifference(prefix: prefix, at: revision, connection) {
+            if !isDirectory || $1 != nil || $0?.lease == 0 { try add($0, $1) }
+          }
         }
         for try await pair in KeyPairs(connection, old: (prefix, revision), new: otherSide)
         where !pair.isEqual {

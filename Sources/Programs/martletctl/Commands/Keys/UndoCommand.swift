@@ -143,9 +143,13 @@ enum UndoCommand {
       }
     } catch {
       try printer.finish(plan, result: writer.counts, isComplete: false)
-      let remedy = (error as? ClientError)?.isLimitExceeded == true ? "raise the limit and " : ""
+      let failure = Failure(writing: error)
+      let remedy: String =
+        (error as? ClientError)?.isLimitExceeded == true
+        ? "raise the limit and "
+        : failure.isPermissionDenied ? "get the permission to write and " : ""
       // A time such as `15m` would mean a later revision in the next run.
-      throw Failure(writing: error).adding(
+      throw failure.adding(
         "\(writer.counts.changed) of \(UndoPrinter.keys(total)) were changed; "
           + "to continue, \(remedy)run the command again with --rev \(plan.targetRevision)"
       )
