@@ -79,12 +79,12 @@ struct UndoLeases {
   }
 
   private func hasLeasedKey(below contents: [UInt8]) async throws -> Bool {
-    var pages = KeyPages<Etcdserverpb.RangeResponse>(
+    // etcd 3.7 omits the leases together with the values.
+    let pages = KeyPages<Etcdserverpb.RangeResponse>(
       connection.waitingForRate,
       prefix: contents,
       revision: baseRevision
     )
-    pages.request.keysOnly = true
     for try await page in pages where page.kvs.contains(where: { $0.lease != 0 }) {
       return true
     }
@@ -102,6 +102,18 @@ struct UndoLeases {
     var open: Range<Int64>
     /// The key's lease just before `open`; nil while no revision with the key has been found.
     var lease: Int64?
+  }
+
+  /// Reads the keys that seemed to have no lease again with their values, because etcd 3.7 omits both together.
+  private func confirmMissingLeases(_ searches: inout [Search]) async throws {
+    let reads: [(index: Int, key: [UInt8], revision: Int64)] = searches.indices
+      .filter { searches[$0].lease == 0 }
+      .map { ($0, searches[$0].pair.key, searches[$0].open.lowerBound - 1) }
+    try await connection.inBoundedGroups(reads) { group, bounded in
+      try await bounded.values(of: group.map { ($0.key, $0.revision) }[...], isKeysOnly: false)
+    } _: { group, found in
+      for (read, pair) in zip(group, found) { searches[read.index].lease = pair?.lease }
+    }
   }
 
   /// The leases whose expiry deleted one of the pairs.
@@ -124,6 +136,7 @@ struct UndoLeases {
         }
       }
     }
+    try await confirmMissingLeases(&searches)
     searches.removeAll { $0.lease != $0.pair.lease }
     lastDeletion = searches.last?.open.upperBound ?? lastDeletion
     let origins = try await connection.origins(
