@@ -87,10 +87,9 @@ extension CallExecutor.Attempt {
     of stream: ResponseStream<Response>
   ) async throws(RPCError) -> Response? {
     var iterator = stream.makeAsyncIterator()
-    return try await withTimeout(
-      cancelling: { stream.cancel() },
-      receivedBytes: { await stream.input().bytes }
-    ) {
+    let cancel: @Sendable () -> Void = { stream.cancel() }
+    let receivedBytes: @Sendable () async -> Int = { await stream.input().bytes }
+    return try await withTimeout(cancelling: cancel, receivedBytes: receivedBytes) {
       () async throws(RPCError) in
       try await iterator.next(isolation: nil)
     }
