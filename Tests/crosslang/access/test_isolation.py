@@ -431,7 +431,7 @@ def test_new_limits_wait_for_the_level(stubs):
     with Member("martlet", [*FLAGS, "--max-feature-level=8"]) as member:
         add_teams(member)
         for words in ("--role=noisy --rate=1", "--user=noisy --leases=1", "--user=noisy --read-rate=1MB"):
-            fail(member, "feature level is too low", *ROOT, "limit", "set", *words.split())
+            fail(member, "finish the upgrade", *ROOT, "limit", "set", *words.split())
         assert limit(member, "set --user=noisy --rate=9") == "Limit of user noisy: rate 9/s\n"
 
 
@@ -440,9 +440,11 @@ def test_a_released_member_needs_the_upgrade_for_new_limits():
     with run_release(Member("martlet")) as member:
         succeed(member, "role", "add", "noisy")
         succeed(member, "user", "add", "noisy", "--no-password")
-        fail(member, "neither a prefix nor a user", "limit", "set", "--role=noisy", "--rate=1")
-        for value in ("--leases=1", "--read-rate=1MB", "--write-rate=1MB"):
-            fail(member, "upgrade all members first", "limit", "set", "--user=noisy", value)
+        for words in ("set --role=noisy --rate=1", "remove --role=noisy", "set --user=noisy --rate=1 --leases=1",
+                      "set --user=noisy --read-rate=1MB", "set --user=noisy --write-rate=1MB"):
+            fail(member, "finish the upgrade", "limit", *words.split())
+        assert succeed(member, "limit", "list").stdout == "No limits are set.\n"
+        succeed(member, "limit", "set", "--user=noisy", "--rate=1", "--leases=0")
 
 
 def test_top_names_few_large_lists_and_many_leases_first(member):
