@@ -142,6 +142,17 @@ def test_a_doubtful_source_deletes_nothing(store, content, words, reason):
     assert store.all() == {"shop/precious": "1"}
 
 
+@pytest.mark.parametrize(("name", "renamed"), [(".env", "%2Eenv"), ("db/old.bak", "old%2Ebak"), (".conf/a", "%2Econf")])
+def test_a_key_is_not_pruned_because_its_file_is_ignored(store, name, renamed):
+    write(store.folder / "config", {"a": b"1", name: b"secret"})
+    store.put(**{"shop/surplus": "1"})
+    store(*SYNC)
+    store.put(**{f"shop/{name}": "secret"})
+    for flags in ([], ["--dry-run"]):
+        assert f'change that name to "{renamed}"' in store.refused(*SYNC, *flags)
+    assert store.all() == {"shop/a": "1", f"shop/{name}": "secret"}
+
+
 @pytest.mark.parametrize(("link", "target"), [("db", "../outside"), ("db/port", "../../outside/port"), ("db/port", "missing")])
 def test_links_are_never_followed(store, link, target):
     write(store.folder, {"outside/port": b"secret", "config/a": b"1"})

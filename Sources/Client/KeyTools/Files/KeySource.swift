@@ -14,6 +14,8 @@ package struct KeySource {
   package private(set) var warnings: [String] = []
   /// Whether the source says that it lacks keys of its range.
   private var isPartial: Bool = false
+  /// The ignored files and directories, by the keys that they would have.
+  private var ignored: [[UInt8]: String] = [:]
   private let origin: Origin
   private let options: ImportOptions
   /// Hashes take less memory than the keys, and a collision of 64-bit hashes is negligibly rare.
@@ -78,6 +80,9 @@ package struct KeySource {
       }
       try note(key)
     }
+    for path in directory.ignored {
+      ignored[options.prefix + KeyFileName.key(of: path)] = directory.text(path)
+    }
     guard let first = directory.ignored.first else { return }
     let more: String = directory.ignored.count > 1 ? " and \(directory.ignored.count - 1) more" : ""
     warnings.append("ignoring the hidden or backup file \(directory.text(first))\(more)")
@@ -106,6 +111,20 @@ package struct KeySource {
       throw InputError(
         .content,
         "\(name) has keys outside \(quoted); if its names omit the prefix, use --key-prefix"
+      )
+    }
+  }
+
+  /// Throws if the source lacks the key only because its file is ignored, or a directory above it.
+  package func checkIsAbsent(_ key: [UInt8]) throws(InputError) {
+    guard !ignored.isEmpty else { return }
+    for end in key.indices.filter({ key[$0] == UInt8(ascii: "/") }) + [key.count] {
+      guard let path = ignored[Array(key[..<end])] else { continue }
+      let wanted: KeyFileName.Path = KeyFileName.path(of: key[options.prefix.count..<end])
+      throw InputError(
+        .content,
+        "--prune would delete \(KeyText.quoted(key)), because \(path) is ignored; to keep the key, "
+          + "change that name to \(KeyText.quoted(wanted.last ?? [])), and otherwise remove it"
       )
     }
   }

@@ -131,6 +131,7 @@ struct ImportCommand {
     guard let prunedPrefix else { return }
     try await source.forEachSurplus(prefix: prunedPrefix, connection) { keys in
       try work.advance(done, of: source.count)
+      for key in keys { try source.checkIsAbsent(key) }
       try await run.add(keys.map { .delete($0) }, report: report)
     }
   }
