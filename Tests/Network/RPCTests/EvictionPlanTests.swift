@@ -65,6 +65,19 @@ import Testing
     #expect(plan.isUsedUp)
   }
 
+  @Test func onlyTheLargestUserMustLeaveConnectionsFree() {
+    var connections = UserConnections(countMax: 3300)
+    func fill(_ user: String, upTo count: Int) -> Int {
+      (0..<count).count { _ in connections.add(of: user) }
+    }
+    #expect(fill("noisy", upTo: 4000) == 3201)
+    // Beyond the limit, `EvictionPlan` decides.
+    #expect(fill("quiet", upTo: 200) == 200)
+    for _ in 0..<200 { connections.remove(of: "quiet") }
+    connections.remove(of: "noisy")
+    #expect(fill("noisy", upTo: 9) == 1)
+  }
+
   @Test func manyLightConnectionsGoBeforeAHeavierOneOfAnotherSource() {
     let connections = held(0..<1, by: "quiet", at: "a") + held(1..<6, by: "noisy", at: "a")
     let ranked = FairShare.rank(connections) { ($0.use.source, $0.id == 0 ? 25 : 10) }

@@ -5,8 +5,9 @@ from pathlib import Path
 
 import grpc
 import pytest
-from cluster_load import eventually
-from harness import STEADY, Member
+from certificates import Authority
+from cluster_load import API, eventually
+from harness import STEADY, Member, free_port
 from support.sessions import Session
 from support.teams import add_teams
 
@@ -53,3 +54,27 @@ def test_a_team_that_leaks_connections_loses_its_own(stubs):
         eventually("the other team's idle connection", lambda: oldest <= clients(member))
         eventually("the warning", lambda: "the user noisy holds the most" in member.whole_log())
         assert quiet.get("quiet/a").count == 1
+
+
+def test_busy_connections_with_a_certificate_leave_room_at_the_same_address(stubs, tmp_path):
+    api, authority, port = API(), Authority(tmp_path), free_port()
+    files = {name: authority.issue(name) for name in ("member", "noisy", "quiet")}
+    member = MemberWithFewFiles("martlet", [STEADY, "--client-cert-auth", f"--trusted-ca-file={authority.certificate}",
+                                            f"--cert-file={files['member'][0]}", f"--key-file={files['member'][1]}"])
+    member.flags.append(f"--listen-client-urls=http://{member.endpoint},https://127.0.0.1:{port}")
+    with member, contextlib.ExitStack() as closing:
+        def leak_a_watch(user: str) -> bool:
+            """False if the connection is refused."""
+            contents = (Path(name).read_bytes() for name in (authority.certificate, *reversed(files[user])))
+            channel = closing.enter_context(grpc.secure_channel(
+                f"127.0.0.1:{port}", grpc.ssl_channel_credentials(*contents), [("grpc.use_local_subchannel_pool", 1)]))
+            responses = api.grpc.WatchStub(channel).Watch(iter([api.pb.WatchRequest(create_request={"key": b"a"})]), timeout=300)
+            closing.callback(responses.cancel)
+            with contextlib.suppress(grpc.RpcError):
+                return next(responses).created
+            channel.close()
+            return False
+
+        assert sum(leak_a_watch("noisy") for _ in range(CONNECTIONS_MAX + 5)) == CONNECTIONS_MAX - 1
+        eventually("the other user's connection", lambda: leak_a_watch("quiet"))
+        eventually("the warning", lambda: "the user noisy holds the most" in member.whole_log())

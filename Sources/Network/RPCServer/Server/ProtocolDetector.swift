@@ -12,20 +12,27 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, Dr
 
   private let loop: RPCServerLoop
   private let listener: ListenerRole
+  /// Whether the user that a certificate names may have this connection.
+  private let admitsUser: (any Channel, String) -> Bool
   private let openingTime: UInt64 = NIODeadline.now().uptimeNanoseconds
   private var identity: PeerIdentity?
   /// Nil when the client has an identity, or needs none.
   private var restriction: AnonymousAccess?
-  /// Whether an HTTP/1 client has been rejected. Its input is discarded, because closing a socket with unread
+  /// Whether the client has been rejected. Its input is discarded, because closing a socket with unread
   /// input could destroy the response.
   private var isRejected = false
   private var gathered = ByteBuffer()
   private var timeout: Scheduled<Void>?
   private var channel: (any Channel)?
 
-  init(loop: RPCServerLoop, listener: ListenerRole) {
+  init(
+    loop: RPCServerLoop,
+    listener: ListenerRole,
+    admitsUser: @escaping (any Channel, String) -> Bool
+  ) {
     self.loop = loop
     self.listener = listener
+    self.admitsUser = admitsUser
     restriction = listener.anonymousAccess
   }
 
@@ -66,6 +73,10 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, Dr
     if let identity = event as? PeerIdentity {
       self.identity = identity
       restriction = nil
+      if let user = identity.userName, !admitsUser(context.channel, user) {
+        isRejected = true
+        context.close(promise: nil)
+      }
     } else {
       context.fireUserInboundEventTriggered(event)
     }

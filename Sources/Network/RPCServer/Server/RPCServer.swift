@@ -27,6 +27,7 @@ package final class RPCServer: Sendable {
   private let loopsByEventLoop: [ObjectIdentifier: RPCServerLoop]
   private let listeners = Mutex<[any Channel]>([])
   private let connectionCount = Atomic<Int>(0)
+  private let userConnections: Mutex<UserConnections>
   private let evictor: ConnectionEvictor?
   private let refusals: RefusalReport
   private let localCallCount = Atomic<UInt>(0)
@@ -47,6 +48,7 @@ package final class RPCServer: Sendable {
     loops = group.makeIterator().map { eventLoop in
       RPCServerLoop(eventLoop: eventLoop, configuration: configuration)
     }
+    userConnections = Mutex(UserConnections(countMax: configuration.connectionsMax))
     evictor = configuration.evictsConnections ? ConnectionEvictor(loops: loops) : nil
     let cutOffs = RefusalReport(onRefusal)
     for loop in loops { loop.cutOffs = cutOffs }
@@ -158,6 +160,21 @@ package final class RPCServer: Sendable {
     }
   }
 
+  /// Counts a connection for the user of its certificate. Returns false if that user must leave the remaining ones to others.
+  private func admit(_ channel: any Channel, of user: String) -> Bool {
+    guard configuration.evictsConnections else { return true }
+    guard userConnections.withLock({ $0.add(of: user) }) else {
+      refusals.note(
+        "the limit of \(configuration.connectionsMax) connections is nearly reached, and the user \(user) holds the most"
+      )
+      return false
+    }
+    channel.closeFuture.whenComplete { _ in
+      self.userConnections.withLock { $0.remove(of: user) }
+    }
+    return true
+  }
+
   private func refuse() -> ChannelError {
     refusals.note("the limit of \(configuration.connectionsMax) connections is reached")
     return .inappropriateOperationForState
@@ -171,7 +188,8 @@ package final class RPCServer: Sendable {
       try channel.pipeline.syncOperations.addHandler(ConnectionMeter(loop))
     }
     try setup?(channel)
-    try channel.pipeline.syncOperations.addHandler(ProtocolDetector(loop: loop, listener: role))
+    let detector = ProtocolDetector(loop: loop, listener: role, admitsUser: admit(_:of:))
+    try channel.pipeline.syncOperations.addHandler(detector)
   }
 
   /// The event loop for a call that the process makes to itself: the calling one, or else each in

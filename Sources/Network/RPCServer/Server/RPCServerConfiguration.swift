@@ -54,7 +54,8 @@ package struct RPCServerConfiguration: Sendable {
   package var httpBodyBytesMax = 2 << 20
   /// The most connections, on all sockets together; more are closed as they come.
   package var connectionsMax = min(65_536, max(1, OpenFiles.limit - Self.ownFiles))
-  /// Whether a connection beyond `connectionsMax` may instead replace one of the source that holds the most.
+  /// Whether a connection beyond `connectionsMax` may instead replace one of the source that holds the most, and a user who holds
+  /// the most must leave some to others (`UserConnections`).
   package var evictsConnections: Bool = false
   /// The length of a listening socket's queue of connections that are not accepted yet.
   package var backlog: Int32 = 4096
