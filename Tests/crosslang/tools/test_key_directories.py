@@ -236,3 +236,10 @@ def test_yaml_in_brackets(store, name, text):
 @pytest.mark.parametrize("text", ['{"a": 1, "b": two}', "{“a”: 1}", '{ // note\n"a": 1}'])
 def test_broken_json_is_not_read_as_yaml(store, text):
     assert "invalid JSON" in store.refused("import", stdin=text)
+
+
+@pytest.mark.parametrize(("text", "cause"), [("```yaml\na: 1\n```\n", "Markdown"), ("- key:\u00a0a\n  value: b\n", "U+00A0"),
+                                             ('// note\n[{"key": "a", "value": "b"}]\n', "remove the comment")], ids=range(3))
+def test_the_marks_of_copying_are_named(store, text, cause):
+    refusal = store.refused("import", stdin=text)
+    assert "line 1: " in refusal and cause in refusal

@@ -1,5 +1,5 @@
 import MartletBase
-import MartletFlags
+import MartletKeyTools
 import MartletProto
 import MartletTerminal
 import MartletYAML
@@ -16,28 +16,13 @@ extension ClusterFile {
         reader.problems.add("the file is empty", line: 1)
       }
     } catch {
-      let cause: (advice: String, line: Int)? = Self.cause(ofErrorIn: error.line, text)
+      let cause: SyntaxCause? = SyntaxCause(ofErrorIn: error.line, text)
       reader.problems.add(
         error.reason + (cause.map { "; \($0.advice)" } ?? ""),
         line: cause?.line ?? error.line
       )
     }
     try reader.problems.throwIfAny()
-  }
-
-  /// Looks for the marks of copying and of editors. The parser may notice one only in the next line.
-  private static func cause(ofErrorIn number: Int, _ text: String) -> (advice: String, line: Int)? {
-    let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
-    for number in [number, number - 1] where lines.indices.contains(number - 1) {
-      let line: Substring = lines[number - 1]
-      if line.hasPrefix("```") { return ("remove the lines with Markdown's ```", number) }
-      if line.prefix(while: \.isWhitespace).contains("\t"), !line.allSatisfy(\.isWhitespace) {
-        return ("indent with spaces, not tabs", number)
-      }
-      let beforeComment: Substring = line.prefix { $0 != "#" }
-      if let mark = TypographicMark.objection(anywhereIn: beforeComment) { return (mark, number) }
-    }
-    return nil
   }
 }
 

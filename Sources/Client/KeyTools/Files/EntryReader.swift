@@ -11,6 +11,9 @@ package struct EntryReader {
     case leaves(LeafReader)
   }
 
+  /// The text is valid, but has a scalar where keys must begin.
+  private struct NoKeys: Error {}
+
   private let file: TextFile
   private let events: any TextEventReader
   private let options: ImportOptions
@@ -114,8 +117,21 @@ package struct EntryReader {
     } catch let error as JSONSyntaxError {
       throw failure("invalid JSON: \(error)", line: events.line)
     } catch let error as YAMLSyntaxError {
-      throw error.inputError ?? failure(error.reason, line: error.line)
+      throw error.inputError ?? explained(error.reason, line: error.line)
+    } catch is NoKeys {
+      throw explained("expected a list of keys or an object with keys", line: events.line)
     }
+  }
+
+  /// Looks for the cause in the file's first piece, which is the whole of any file that a person has written.
+  private func explained(_ reason: String, line: Int) -> InputError {
+    try? file.rewind()
+    let cause = SyntaxCause(
+      ofErrorIn: line,
+      String(decoding: (try? file.next()) ?? [], as: UTF8.self)
+    )
+    let advice: String = cause.map { "; \($0.advice)" } ?? ""
+    return InputError(.content, "\(file.name), line \(cause?.line ?? line): \(reason)\(advice)")
   }
 
   private mutating func read() throws -> KeyEntry? {
@@ -133,7 +149,7 @@ package struct EntryReader {
         switch try events.next() {
         case .objectStart: if let entry = try item() { return entry }
         case .arrayEnd: place = isInResponse ? .response : .top
-        default: throw Self.noKeys
+        default: throw NoKeys()
         }
       case .response: try readResponseField()
       case .leaves(var leaves):
@@ -145,9 +161,7 @@ package struct EntryReader {
     }
   }
 
-  private static let noKeys = TextDefect(reason: "expected a list of keys or an object with keys")
-
-  private func place(after event: JSONEvent) throws(TextDefect) -> Place {
+  private func place(after event: JSONEvent) throws -> Place {
     switch (event, layout) {
     case (.null, _): return .top
     case (.arrayStart, .nested): return .leaves(LeafReader(events, isList: true, options))
@@ -155,7 +169,7 @@ package struct EntryReader {
     case (.objectStart, .etcdctl): return .response
     case (.objectStart, .consul): throw TextDefect(reason: "Consul's export is a list")
     case (.objectStart, _): return .leaves(LeafReader(events, isList: false, options))
-    default: throw Self.noKeys
+    default: throw NoKeys()
     }
   }
 
