@@ -39,7 +39,9 @@ extension AuthEndpoint {
     var writes: Set<String> = []
   }
 
-  func role(named name: String) -> V2Role? { allRoles.first { $0.name == name } }
+  func role(named name: String) -> V2Role? {
+    name == "root" ? V2Role(name: name, permissions: []) : host.role(named: name)
+  }
 
   /// Root is always among them.
   var allRoles: [V2Role] {
@@ -47,10 +49,6 @@ extension AuthEndpoint {
     return (others + [V2Role(name: "root", permissions: [])]).sorted {
       $0.name.utf8.lexicographicallyPrecedes($1.name.utf8)
     }
-  }
-
-  var rolesByName: [String: V2Role] {
-    Dictionary(allRoles.map { ($0.name, $0) }) { first, _ in first }
   }
 
   func role(_ role: V2Role) -> JSONValue {

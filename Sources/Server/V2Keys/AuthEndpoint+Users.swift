@@ -19,22 +19,22 @@ extension AuthEndpoint {
   func userList() -> HTTPResponse {
     let users: [V2User] = host.users
     guard !users.isEmpty else { return .json(["users": .null]) }
-    let roles: [String: V2Role] = rolesByName
+    let roles = Dictionary(allRoles.map { ($0.name, $0) }) { first, _ in first }
     let body: HTTPResponse.Body = .stream { writer in
       var piece: [UInt8] = Array(#"{"users":["#.utf8)
       for (index, listed) in users.enumerated() {
         if piece.count >= Self.pieceBytes { try await writer.write(exchange(&piece, with: [])) }
         if index > 0 { piece.append(UInt8(ascii: ",")) }
-        piece += user(listed, roles).text().utf8
+        piece += user(listed, finding: { roles[$0] }).text().utf8
       }
       try await writer.write(piece + "]}\n".utf8)
     }
     return HTTPResponse(status: 200, headers: [("content-type", "application/json")], body: body)
   }
 
-  /// A user with the permissions of its roles. `known` has all roles by name.
-  private func user(_ user: V2User, _ known: [String: V2Role]) -> JSONValue {
-    let roles = user.roles.compactMap { known[$0] }.map { role($0) }
+  /// A user with the permissions of its roles.
+  private func user(_ user: V2User, finding findRole: (String) -> V2Role?) -> JSONValue {
+    let roles = user.roles.compactMap(findRole).map { role($0) }
     return ["user": .string(user.name), "roles": roles.isEmpty ? nil : .array(roles)]
   }
 
@@ -46,12 +46,12 @@ extension AuthEndpoint {
     try await authorizer.requireRoot(request)
     switch request.method {
     case "GET":
-      return .json(user(try existingUser(name), rolesByName))
+      return .json(user(try existingUser(name), finding: { role(named: $0) }))
     case "DELETE":
       if name == "root", host.isAuthEnabled {
         throw APIError(403, "auth: Cannot delete root user while auth is enabled.")
       }
-      guard find(name) != nil else { throw APIError(404, "auth: User \(name) does not exist") }
+      guard host.user(named: name) != nil else { throw APIError(404, "auth: User \(name) does not exist") }
       try await change { client throws(RPCError) in
         _ = try await client.userDelete(.init(name: name))
       }
@@ -61,10 +61,8 @@ extension AuthEndpoint {
     }
   }
 
-  private func find(_ name: String) -> V2User? { host.users.first { $0.name == name } }
-
   private func existingUser(_ name: String) throws(APIError) -> V2User {
-    guard let user = find(name) else { throw APIError(404, "auth: User \(name) does not exist.") }
+    guard let user = host.user(named: name) else { throw APIError(404, "auth: User \(name) does not exist.") }
     return user
   }
 
@@ -89,7 +87,7 @@ extension AuthEndpoint {
       }
       return try await update(try existingUser(name), wanted)
     }
-    if let old = find(name) {
+    if let old = host.user(named: name) {
       guard roles.isEmpty else { throw APIError(409, "auth: User \(name) already exists.") }
       return try await update(old, wanted)
     }
@@ -110,8 +108,7 @@ extension AuthEndpoint {
       throw APIError(400, "auth: Cannot create user \(name) with an empty password")
     }
     let roles = wanted.roles ?? []
-    let known: [String: V2Role] = rolesByName
-    for role in roles where known[role] == nil {
+    for role in roles where self.role(named: role) == nil {
       throw APIError(404, "auth: Role \(role) does not exist.")
     }
     try await change { client throws(RPCError) in
@@ -121,7 +118,7 @@ extension AuthEndpoint {
   }
 
   private func grant(_ roles: Set<String>, to user: String) async throws(APIError) {
-    if roles.contains("root"), !host.roles.contains(where: { $0.name == "root" }) {
+    if roles.contains("root"), host.role(named: "root") == nil {
       try await change { client throws(RPCError) in
         _ = try await client.roleAdd(.init(name: "root"))
       }
@@ -134,12 +131,11 @@ extension AuthEndpoint {
   private func update(_ old: V2User, _ wanted: UserChange) async throws(APIError) -> HTTPResponse {
     let name = old.name
     var roles = Set(old.roles)
-    let known: [String: V2Role] = rolesByName
     for role in wanted.grant ?? [] {
       guard roles.insert(role).inserted else {
         throw APIError(409, "auth: Granting duplicate role \(role) for user \(name)")
       }
-      guard known[role] != nil else {
+      guard self.role(named: role) != nil else {
         throw APIError(404, "auth: Role \(role) does not exist.")
       }
     }

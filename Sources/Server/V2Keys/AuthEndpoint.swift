@@ -47,7 +47,7 @@ struct AuthEndpoint: Sendable {
     case "PUT":
       try await authorizer.requireRoot(request)
       if host.isAuthEnabled { throw APIError(409, "auth: already enabled") }
-      guard host.users.contains(where: { $0.name == "root" }) else {
+      guard host.user(named: "root") != nil else {
         throw APIError(409, "auth: No root user available, please create one")
       }
       if role(named: V2Authorizer.guest) == nil {

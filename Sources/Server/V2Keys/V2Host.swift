@@ -67,6 +67,8 @@ package protocol V2Host: Sendable {
   var users: [V2User] { get }
   /// Sorted by name.
   var roles: [V2Role] { get }
+  func user(named name: String) -> V2User?
+  func role(named name: String) -> V2Role?
   /// Nil when there is no such user, or the user's password is newer than the auth revision `revision`.
   func rights(ofUser name: String, authenticatedAt revision: UInt64) -> V2Rights?
   /// Nil when there is no such role.

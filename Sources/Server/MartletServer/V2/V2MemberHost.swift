@@ -104,16 +104,15 @@ struct V2MemberHost: V2Host {
   func observeAuth(_ observer: @escaping @Sendable () -> Void) { member.auth.observe(observer) }
   var protectsCredentials: Bool { member.settings.managed != nil }
 
-  var users: [V2User] {
-    member.auth.current.users.map { user in
-      V2User(name: Self.text(user.name), roles: user.roles.map(Self.text))
-    }
+  var users: [V2User] { member.auth.current.users.map(Self.user) }
+  var roles: [V2Role] { member.auth.current.roles.map(Self.role) }
+
+  func user(named name: String) -> V2User? {
+    member.auth.current.user(AuthName(name.utf8)).map(Self.user)
   }
 
-  var roles: [V2Role] {
-    member.auth.current.roles.map { role in
-      V2Role(name: Self.text(role.name), permissions: role.permissions.map(Self.permission))
-    }
+  func role(named name: String) -> V2Role? {
+    member.auth.current.role(AuthName(name.utf8)).map(Self.role)
   }
 
   func rights(ofUser name: String, authenticatedAt revision: UInt64) -> V2Rights? {
@@ -130,6 +129,14 @@ struct V2MemberHost: V2Host {
     member.auth.current.role(AuthName(name.utf8)).map {
       .some($0.permissions.map(Self.permission))
     }
+  }
+
+  private static func user(_ user: AuthUser) -> V2User {
+    V2User(name: text(user.name), roles: user.roles.map(text))
+  }
+
+  private static func role(_ role: AuthRole) -> V2Role {
+    V2Role(name: text(role.name), permissions: role.permissions.map(permission))
   }
 
   private static func text(_ name: AuthName) -> String { String(decoding: name, as: UTF8.self) }
