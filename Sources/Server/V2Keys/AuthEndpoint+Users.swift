@@ -51,7 +51,9 @@ extension AuthEndpoint {
       if name == "root", host.isAuthEnabled {
         throw APIError(403, "auth: Cannot delete root user while auth is enabled.")
       }
-      guard host.user(named: name) != nil else { throw APIError(404, "auth: User \(name) does not exist") }
+      guard host.user(named: name) != nil else {
+        throw APIError(404, "auth: User \(name) does not exist")
+      }
       try await change { client throws(RPCError) in
         _ = try await client.userDelete(.init(name: name))
       }
@@ -62,7 +64,9 @@ extension AuthEndpoint {
   }
 
   private func existingUser(_ name: String) throws(APIError) -> V2User {
-    guard let user = host.user(named: name) else { throw APIError(404, "auth: User \(name) does not exist.") }
+    guard let user = host.user(named: name) else {
+      throw APIError(404, "auth: User \(name) does not exist.")
+    }
     return user
   }
 

@@ -38,8 +38,8 @@ package enum KeyVerdict: Sendable {
 // These functions may be called on any thread.
 extension LeaseRegistry {
   /// The number of leases that these users have together.
-  package func count(ownedBy users: [UserKey]) -> Int {
-    withState { state in users.reduce(0) { $0 + (state.countByOwner[$1] ?? 0) } }
+  package func count(ownedBy users: UserGroup) -> Int {
+    withState { $0.countByOwner.sum(of: users) }
   }
 
   /// About how much memory the leases and their keys take.

@@ -8,8 +8,8 @@ struct LeaseState {
   /// For look-ups only: a dictionary's order differs from process to process, and must not affect any
   /// output.
   private var slotOf: [LeaseID: UInt32] = [:]
-  /// The number of leases of each user who has any. For look-ups only, too.
-  private(set) var countByOwner: [UserKey: Int] = [:]
+  /// The number of leases of each user.
+  var countByOwner = UserCounts()
   let keys = KeyTable()
   var heap = LeaseHeap()
   /// Leases to be stored or removed from the store at the next flush; some may be named twice.
@@ -59,7 +59,7 @@ struct LeaseState {
       slots.append(record)
     }
     slotOf[stored.id] = slot
-    if stored.owner != .none { countByOwner[stored.owner, default: 0] += 1 }
+    if stored.owner != .none { countByOwner.add(1, to: stored.owner) }
     return slot
   }
 
@@ -69,10 +69,7 @@ struct LeaseState {
     let ended = slots[Int(slot)]
     noteChange(slot)
     slotOf[slots[Int(slot)].stored.id] = nil
-    if ended.stored.owner != .none, let place = countByOwner.index(forKey: ended.stored.owner) {
-      countByOwner.values[place] -= 1
-      if countByOwner.values[place] == 0 { countByOwner.remove(at: place) }
-    }
+    if ended.stored.owner != .none { countByOwner.add(-1, to: ended.stored.owner) }
     slots[Int(slot)].flags = []
     freeSlots.append(slot)
   }

@@ -89,7 +89,7 @@ struct LimitApplyTests {
     try #require(member.machine.seal()).job.run()
     let restored = LeaseRegistry()
     try restored.restore(from: TieredStorage(over: member.base))
-    #expect(restored.count(ownedBy: [UserKey([1])]) == (level == .teams ? 1 : 0))
+    #expect(restored.count(ownedBy: UserGroup(UserKey([1]))) == (level == .teams ? 1 : 0))
     #expect(restored.stored(LeaseID(1))?.encoded().count == (level == .teams ? 32 : 24))
     #expect(UserKey("a".utf8).rawValue == 0xaf63_dc4c_8601_ec8c)
   }

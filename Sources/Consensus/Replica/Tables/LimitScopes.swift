@@ -8,7 +8,7 @@ package import MartletProto
 package struct LimitScopes {
   private let table: LimitTable
   private let auth: AuthState
-  private var usersByRole: [AuthName: [UserKey]] = [:]
+  private var usersByRole: [AuthName: UserGroup] = [:]
   /// Only users of `auth` are in it.
   private var leaseLimitsByUser: [UserKey: [Martletpb.Limit]] = [:]
 
@@ -23,10 +23,11 @@ package struct LimitScopes {
   }
 
   /// The users whose leases and watches count towards the limit of a user or a role.
-  package mutating func users(of limit: Martletpb.Limit) -> [UserKey] {
-    guard limit.subject == .role else { return [UserKey(limit.name)] }
+  package mutating func users(of limit: Martletpb.Limit) -> UserGroup {
+    guard limit.subject == .role else { return UserGroup(UserKey(limit.name)) }
     if let known = usersByRole[limit.name] { return known }
-    let users: [UserKey] = auth.users(withRole: limit.name).map { UserKey($0) }
+    let keys: [UserKey] = auth.users(withRole: limit.name).map { UserKey($0) }
+    let users = UserGroup(role: limit.name, users: keys)
     usersByRole[limit.name] = users
     return users
   }

@@ -67,7 +67,7 @@ final class LimitedUsers {
   }
 
   /// See `LimitScopes.users`.
-  func users(of limit: Martletpb.Limit) -> [UserKey] { scopes.users(of: limit) }
+  func users(of limit: Martletpb.Limit) -> UserGroup { scopes.users(of: limit) }
 
   private func search(_ name: UnsafeRawBufferPointer) -> User? {
     if let stamp, stamp != auth.stamp { forgetUsers() }

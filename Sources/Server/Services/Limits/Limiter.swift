@@ -25,7 +25,7 @@ package final class Limiter: Sendable {
   /// By the labels of their limits.
   private let accounts = Mutex<[String: LimitAccount]>([:])
   /// The open watches of all users, because a limit that is set later must count them.
-  private let watches = Mutex<[UserKey: Int64]>([:])
+  private let watches = Mutex(UserCounts())
 
   package init() {}
 
@@ -48,24 +48,17 @@ package final class Limiter: Sendable {
 
   /// Counts a watch, unless one of the groups of users has its most already. Returns the position of that group.
   @discardableResult
-  func addWatch(of user: UserKey, within groups: [(users: [UserKey], countMax: Int64)] = []) -> Int?
+  func addWatch(of user: UserKey, within groups: [(users: UserGroup, countMax: Int64)] = []) -> Int?
   {
     watches.withLock { watches in
-      let full: Int? = groups.firstIndex { Self.sum(watches, of: $0.users) >= $0.countMax }
-      if full == nil { watches[user, default: 0] += 1 }
+      let full: Int? = groups.firstIndex { watches.sum(of: $0.users) >= $0.countMax }
+      if full == nil { watches.add(1, to: user) }
       return full
     }
   }
 
   func removeWatch(of user: UserKey) {
-    watches.withLock { watches in
-      let count: Int64 = watches[user] ?? 0
-      watches[user] = count > 1 ? count - 1 : nil
-    }
-  }
-
-  private static func sum(_ counts: [UserKey: Int64], of users: [UserKey]) -> Int64 {
-    users.reduce(0) { $0 + (counts[$1] ?? 0) }
+    watches.withLock { $0.add(-1, to: user) }
   }
 
   /// All limits, prefixes first.
@@ -75,10 +68,10 @@ package final class Limiter: Sendable {
     var scopes = LimitScopes(table, member.auth.current)
     let ofUsers: [Usage] = table.limits.compactMap { limit in
       guard let account = accounts[limit.label] else { return nil }
-      let users: [UserKey] = scopes.users(of: limit)
+      let users: UserGroup = scopes.users(of: limit)
       var use = Martletpb.LimitUse(limit: limit)
       use.rate = account.requests.rate(at: now)
-      use.watches = watches.withLock { Self.sum($0, of: users) }
+      use.watches = watches.withLock { Int64($0.sum(of: users)) }
       use.readRate = account.bytesRead.use(at: now)
       use.writeRate = account.bytesWritten.use(at: now)
       use.leases = Int64(member.leases.count(ownedBy: users))

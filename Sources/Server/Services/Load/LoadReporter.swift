@@ -132,7 +132,7 @@ package final class LoadReporter: Sendable {
   /// All members have the same leases, so only the one that sums the shares adds them.
   private static func leasesByUser(_ shared: MemberContext) -> Martletpb.TopResponse {
     let rows: [Martletpb.LoadRow] = shared.auth.current.users.compactMap { user in
-      let count: Int = shared.leases.count(ownedBy: [UserKey(user.name)])
+      let count: Int = shared.leases.count(ownedBy: UserGroup(UserKey(user.name)))
       return count > 0 ? Martletpb.LoadRow(name: user.name, leases: Int64(count)) : nil
     }
     return Martletpb.TopResponse(
