@@ -1,5 +1,6 @@
 """The console's pages Backup, Settings, Certificates and Limits."""
 
+import contextlib
 import json
 
 import pytest
@@ -168,8 +169,13 @@ def test_certificates_tokens_and_a_rotation(cluster, page, alice, tmp_path):
     assert [row[0] for row in rows(page, "#certificates")] == ["alice"]
     page.type("input[name=filter]", "")
 
-    cluster.ctl("authority", "rotate", f"--recovery-key-file={tmp_path / 'recovery.key'}")
-    refresh_until(page, "trusted until it is retired", "connected now", "encrypted for the recovery key")
+    successor = alice.copy(tmp_path / "successor")
+    cluster.ctl(*successor.flags, "certificate", "renew", "--force", at=cluster.members[0])
+    with contextlib.closing(successor.connect(cluster.members[0])) as connection:
+        cluster.ctl("authority", "rotate", f"--recovery-key-file={tmp_path / 'recovery.key'}")
+        assert connection.is_served()
+        refresh_until(page, "trusted until it is retired", "connected now", "encrypted for the recovery key")
+    assert [row[0] for row in rows(page, "#outdated")].count("alice") == 1
     assert [(row[0], row[2]) for row in rows(page, "#authorities")] == [("2", "active"), ("1", "trusted until it is retired")]
     outdated = {row[0]: row[3] for row in rows(page, "#outdated")}
     assert outdated["alice"] == "connected now" and "batch" in outdated and MARKUP not in outdated

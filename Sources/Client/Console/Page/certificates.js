@@ -37,15 +37,26 @@ function authoritySection({ generations, active, isUrgent, recoveryKey, awaited,
       : paragraph("There is no recovery key, so a restore creates new authorities."));
 }
 
+/** A certificate and its successors show the same serial number, so only the one that was used last is kept. */
+function onePerSerial(uses) {
+  const recency = ({ isConnected, lastUsed }) => (isConnected ? Infinity : lastUsed ?? 0);
+  const latest = new Map();
+  for (const use of uses) {
+    const digits = use.certificate.serial.slice(0, 16);
+    if (!latest.has(digits) || recency(use) > recency(latest.get(digits))) latest.set(digits, use);
+  }
+  return [...latest.values()];
+}
+
 function outdatedSection({ generations, active, outdated }) {
   if (generations[0].number >= active) return null;
   const retire = command("martletctl authority retire");
   if (!outdated.length) return section("outdated", "Clients of an old authority", paragraph("No known client depends on an old authority. Run ", retire, "."));
   return section("outdated", "Clients of an old authority",
-    firstRows(["user", ["serial", "short"], "generation", "last used"], outdated, ({ certificate, isConnected, lastUsed }) => [
+    firstRows(["user", ["serial", "short"], "generation", "last used"], onePerSerial(outdated), ({ certificate, isConnected, lastUsed }) => [
       literal(certificate.user), serial(certificate.serial), `${certificate.generation}`,
       isConnected ? tag("connected now", "warning") : lastUsed ? clock(lastUsed) : quiet("not since the members started")]),
-    paragraph("Give them new certificates with ", command("martletctl user certificate"), ", and then run ", retire, "."));
+    paragraph("Clients that renew their certificates follow by themselves. Give the others new ones with ", command("martletctl user certificate"), ", and then run ", retire, "."));
 }
 
 function certificateSection(certificates, { expiring }, filter) {
