@@ -97,7 +97,11 @@ extension WatchHub {
     }
     guard from != .max else { return }
     let through = catchUp.recent.through
-    for block in catchUp.recent.since(from) { dispatch(block, above: from - 1, to: .inReplay) }
+    for block in catchUp.recent.since(from) {
+      dispatch(block, above: from - 1, to: .inReplay)
+      // No stream takes more, and each further block would visit all its watches in vain.
+      if catchUp.ready.isEmpty { break }
+    }
     settle(.inReplay, through: through)
     answerAllProgress()
   }
