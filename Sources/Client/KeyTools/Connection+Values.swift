@@ -1,3 +1,4 @@
+import MartletBase
 import MartletClient
 import MartletProto
 import MartletRPC
@@ -69,7 +70,10 @@ extension Connection {
       guard error.code == .tooManyOperations || error.isTooLarge, !isOverBound, requests.count > 1
       else { throw error }
       let middle = requests.startIndex + requests.count / 2
-      return try await ranges(requests[..<middle]) + ranges(requests[middle...])
+      let halves = try await Concurrency.map([requests[..<middle], requests[middle...]]) {
+        half async throws(ClientError) in try await ranges(half)
+      }
+      return halves[0] + halves[1]
     }
   }
 }
