@@ -25,7 +25,7 @@ OWN_SURROUNDINGS = ["ClusterTests", "CredentialsTests", "DiscoveryTests", "Envir
                     "onlyURLsOfTheSameClusterReplaceAnEndpoint", "aMemberThatStalledWhileIdleGetsNoWrite", "encryptedConnections",
                     "retriesFailuresAndMovesAreCounted", "examplesRun", "theProgramOfTheReadmeRuns", "callsAndStreamsLeaveAStalledMember",
                     "anotherHistoryIsNoticed", "anotherHistoryIsNoticedAfterADeletion", "connectionsLiveOnTheGroupThatIsGiven",
-                    "aLeaseLivesFromItsGrantOn"]
+                    "aLeaseLivesFromItsGrantOn", "RenewalTests", "aVersionNamesItsAuthor"]
 NOT_APPLICABLE = {
     # Only root may administer, list leases and compact.
     "prefix": ["aSnapshotIsReadPieceByPiece", "usersRolesAndTokens", "membersAndMaintenance", "examplesOfSecurityRun",
