@@ -1,6 +1,8 @@
-"""`make-mirror` with a destination that delays a write, has low limits, or has other keys."""
+"""`make-mirror` behind many writers, and with a destination that delays a write, has low limits, or has other keys."""
 
+import concurrent.futures
 import contextlib
+import itertools
 import json
 import socket
 import subprocess
@@ -12,8 +14,12 @@ from cluster_load import eventually
 from harness import Member
 from member_tools import fail, succeed, tool
 from sidecars import proxy
+from support import fixtures
+from support.round_trips import slowly_syncing, syncs
+from support.sessions import Session
 
 pytestmark = pytest.mark.slow
+sync_program = fixtures.sync_program
 
 FENCE = "martlet-mirror-fence"
 ROOT = "--user=root:pw"
@@ -172,3 +178,51 @@ def test_a_mirror_does_not_overlap_its_source():
         # The same cluster and prefix, but other keys.
         with proxy(source.endpoint, flags=["--namespace=other/"]) as sidecar, mirror(source, sidecar.endpoint):
             eventually("the copy", lambda: keys(source) == {"app/key", "other/app/key"})
+
+
+def transact(session: Session, *names: str, value: str = "") -> None:
+    puts = [{"request_put": {"key": f"app/{name}".encode(), "value": value.encode()}} for name in names]
+    session.call(session.kv.Txn, session.pb.TxnRequest(success=puts))
+
+
+def transactions(member: Member) -> list[list[tuple[bytes, bytes]]]:
+    """The keys and values that each revision has written."""
+    session = Session(member)
+    last = session.get("any").header.revision
+    request = session.pb.WatchRequest(create_request={"key": b"app/", "range_end": b"app0", "start_revision": 1})
+    revisions: dict[int, list[tuple[bytes, bytes]]] = {}
+    for response in session.stubs.WatchStub(session.channel).Watch(iter([request]), timeout=60):
+        for event in response.events:
+            revisions.setdefault(event.kv.mod_revision, []).append((event.kv.key, event.kv.value))
+        if last in revisions:
+            break
+    return list(revisions.values())
+
+
+@pytest.mark.usefixtures("stubs")
+@pytest.mark.parametrize("operations_max", [128, pytest.param(20, marks=pytest.mark.exhaustive)])
+def test_whole_revisions_of_many_writers_share_transactions(sync_program, operations_max):
+    with slowly_syncing(sync_program) as source, slowly_syncing(sync_program, f"--max-txn-ops={operations_max}") as destination:
+        session = Session(source)
+        transact(session, "first")
+        with mirror(source, destination.endpoint), concurrent.futures.ThreadPoolExecutor(64) as pool:
+            eventually("the copy", lambda: keys(destination) == {"app/first"})
+            before = syncs(destination)
+            list(pool.map(lambda n: transact(session, *(f"{n % 100}/{name}" for name in "abc"), value=str(n)), range(400)))
+            transact(session, "last")
+            eventually("the last change", lambda: "app/last" in keys(destination))
+            assert syncs(destination) - before < 200
+        originals, copies = transactions(source), transactions(destination)
+        assert list(itertools.chain(*copies)) == list(itertools.chain(*originals))
+        assert set(itertools.accumulate(map(len, copies))) <= set(itertools.accumulate(map(len, originals)))
+
+
+@pytest.mark.usefixtures("stubs")
+def test_the_revisions_before_a_rejected_one_are_written():
+    with Member("martlet") as source, Member("martlet") as destination:
+        session = Session(source)
+        for number in range(30):
+            transact(session, f"{number:02}/a", f"{number:02}/b")
+        succeed(destination, "limit", "set", "--prefix=app/", "--keys=23")
+        fail(source, "allows 23 keys", "make-mirror", destination.endpoint, "--prefix=app/", "--rev=1")
+        assert keys(destination) == {f"app/{number:02}/{name}" for number in range(11) for name in "ab"}
