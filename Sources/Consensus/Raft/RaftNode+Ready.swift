@@ -35,6 +35,8 @@ extension RaftNode {
     return ready
   }
 
+  // Inlined, so that `ready` need not copy its result.
+  @inline(__always)
   private mutating func takeWrite(into ready: inout Ready) {
     if snapshotToInstall != nil { ready.snapshotToInstall = snapshotToInstall.take() }
     if log.handedOut < log.lastIndex || ready.replacesLog {

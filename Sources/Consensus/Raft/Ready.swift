@@ -1,6 +1,7 @@
 package import MartletBase
 
 /// The part that a member plays in its current term.
+@usableFromInline
 package enum Role: UInt8, Sendable, Hashable {
   case follower
   case preCandidate
