@@ -187,6 +187,8 @@ def test_a_refused_file_changes_nothing(admin):
         dry, real = (admin.apply(ACCESS + rest, "--prune", *flags, code=code).stderr for flags in (["--dry-run"], []))
         assert message in dry and message in real and "rpc error" not in dry + real
     assert admin.export() == before
+    admin.ctl("put", "key", "v" * 5000)
+    assert "the store already uses" in admin.apply("settings: {quota-backend-bytes: 2kB}", "--dry-run", code=1).stderr
     forced = "settings: {backup-retention: 6m, require-encryption: true}"
     admin.apply(forced, "--force", "--dry-run", code=DRIFT)
     admin.apply(forced, "--force")
@@ -196,7 +198,7 @@ def test_a_dry_run_asks_every_member_about_the_settings(tmp_path):
     backup = tmp_path / "backup"
     with ManagedCluster(1, flags=[STEADY], init_flags=[f"--setting-dirs={tmp_path}"]) as cluster:
         strict = cluster.member("strict", cluster.invite(), ["--auto-compaction-mode=revision"]).start()
-        cluster.eventually("status", "--wait=60s")
+        cluster.eventually("put", "key", "value", at=strict)
         before = cluster.ctl("cluster", "export").stdout
         for settings in (f"backup-url: 'file://{backup}'", "auto-compaction-mode: periodic, auto-compaction-retention: 24h"):
             done = cluster.ctl("apply", "--dry-run", "-", stdin=f"settings: {{{settings}}}", at=cluster.members[0], check=False)

@@ -11,6 +11,8 @@ import MartletTelemetry
 extension SettingFollower {
   private static let catchUpTimeout = Duration.seconds(1)
   private static let checkTimeout = Duration.seconds(6)
+  /// A smaller number was meant to have a unit. An empty store would fit into it.
+  private static let quotaBytesMin: Int = 1025
 
   func refusal(of proposed: Martletpb.Setting, after version: UInt64) async -> String? {
     guard let setting = ClusterSetting(rawValue: proposed.name) else {
@@ -52,8 +54,15 @@ extension SettingFollower {
       }
     case .quotaBackendBytes:
       let used: Int = context.quota.bytesUsed
-      guard let quota = candidate.space.quotaBytes, quota < used else { return }
-      throw .invalid("the store already uses \(used) bytes, so all writes would be rejected")
+      guard let quota = candidate.space.quotaBytes else { return }
+      guard quota >= used else {
+        throw .invalid("the store already uses \(used) bytes, so all writes would be rejected")
+      }
+      guard quota >= Self.quotaBytesMin else {
+        throw .invalid(
+          "with \(quota) bytes, almost all writes would be rejected; add a unit, as in 8GiB"
+        )
+      }
     default: break
     }
   }
