@@ -47,6 +47,19 @@ struct ColdWriteTests {
     #expect(readsFromDisk(try request(Pb.TxnRequest(success: [Self.get(250)]))))
   }
 
+  /// Each contender for a lock asks for the holder in the txn that creates its key.
+  @Test func onlyTheFirstPairOfAQueueIsLoaded() throws {
+    var first = Pb.RangeRequest(key: [0], rangeEnd: [0], limit: 1)
+    first.sortTarget = .create
+    first.sortOrder = .ascend
+    let txn = try request(Pb.TxnRequest(success: [Pb.RequestOp(request: .requestRange(first))]))
+    #expect(readsFromDisk(txn))
+    var pending = [txn].makeIterator()
+    cold.harness.store.loadPairs { pending.next().map { ($0, .max) } }
+    #expect(!readsFromDisk(txn))
+    #expect(readsFromDisk(try request(Pb.TxnRequest(success: [Self.get(250)]))))
+  }
+
   /// Kubernetes' updates read the key only after a conflict.
   @Test(arguments: [false, true])
   func onlyTheBranchThatIsTakenCounts(hasConflict: Bool) throws {

@@ -7,6 +7,8 @@ struct PairRead {
   var revision: Int64
   var limit = Int.max
   var bytesMax = Int.max
+  /// If set, the read has only the candidates for the first pair of this selection, which `wantsFirstByNumber`.
+  var firstOf: PairSelection?
 }
 
 extension ReadContext {
@@ -18,6 +20,9 @@ extension ReadContext {
     continuing: Bool = false,
     _ visit: (ChangeRevision) -> Bool
   ) -> Bool {
+    if let selection = read.firstOf {
+      return forEachCandidate(selection, read.span, at: read.revision, visit)
+    }
     var count = 0
     var bytes = 0
     var hasMore = true

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletStorage
 
 // The one pair of a range with the least or greatest revision or version. Every contender for a lock or an election asks for it
 // several times, so the other keys must cost no more than a comparison in the index.
@@ -31,6 +32,27 @@ extension ReadContext {
     range.hasMore = range.hasMore || search.rankedCount > 1
     return range
   }
+
+  /// Visits the changes that `gatherFirst` may read. Returns false if `visit` did, or if the span is too long for a prediction.
+  func forEachCandidate(
+    _ selection: PairSelection,
+    _ span: KeySpan,
+    at wanted: Int64,
+    _ visit: (ChangeRevision) -> Bool
+  ) -> Bool {
+    var search = Search()
+    while search.keyCount < Self.predictedKeysMax {
+      let hasMoreKeys: Bool = resolveCandidates(selection, span, at: wanted, &search)
+      for key in UnsafeBufferPointer(start: reader.chunk, count: reader.chunkCount) {
+        guard visit(ChangeRevision(main: key.main, sub: Int64(key.sub))) else { return false }
+      }
+      if !hasMoreKeys { return true }
+    }
+    return false
+  }
+
+  /// A prediction in a batch admits no readers, so it must be short.
+  private static let predictedKeysMax: Int = 50_000
 
   /// Like `resolve`, but omits the keys that the index shows not to be the first.
   private func resolveCandidates(

@@ -107,8 +107,12 @@ extension ReadContext {
           continue
         }
         if range.keysOnly, !range.needsGathering, wanted == revision { continue }
-        let limit = range.limit > 0 && !range.needsGathering ? Int(range.limit) : .max
         let span = KeySpan(key: range.key, rangeEnd: range.rangeEnd)
+        if let selection = PairSelection(range), selection.wantsFirstByNumber {
+          visit(PairRead(span: span, revision: wanted, firstOf: selection))
+          continue
+        }
+        let limit = range.limit > 0 && !range.needsGathering ? Int(range.limit) : .max
         let bytesMax: Int = range.needsGathering ? .max : pairBytesMax
         visit(PairRead(span: span, revision: wanted, limit: limit, bytesMax: bytesMax))
       case nil: continue
