@@ -117,6 +117,9 @@ def test_a_lock_out_outlasts_the_record_of_its_certificate(tmp_path):
     with AgingCluster(1, tmp_path) as cluster, contextlib.ExitStack() as stack:
         add_user(cluster, "brief")
         brief, errors = issue(cluster, "brief", tmp_path, "--ttl=1h"), tmp_path / "errors"
+        page = subprocess.check_output(["curl", "-sf", "--cacert", brief.authority, "--cert", brief.certificate, "--key", brief.key,
+                                        f"https://127.0.0.1:{cluster.members[0].port}/metrics"], text=True)
+        assert 'user="(hidden)"' in page and "brief" not in page
         cluster.ctl("put", "load/k", "v")
         watcher = subprocess.Popen(
             [*cluster.prefix, program("martletctl"), *brief.flags, f"--endpoints={cluster.members[0].endpoint}", "watch", "load/k", "--rev=1"],
