@@ -8,7 +8,7 @@ import urllib.parse
 from collections.abc import Callable
 from typing import Any
 
-from etcd_releases import has_v2_api
+from etcd_releases import has_v2_api, is_older
 
 from growth import shapes
 from growth.case import Case, Data, Step
@@ -153,6 +153,8 @@ CASES = [
     Case("v2-list-directories", V2_DIRECTORIES, v2_read("dir"), has_v2_api),
     Case("v2-list-recursive", V2_DIRECTORIES, v2_read("value", recursive="true"), has_v2_api),
     Case("v2-delete", V2_CHILDREN, v2_delete, has_v2_api),
-    Case("v2-renew-directory", Data("children of a directory with a TTL", 100, v2_fill_expiring), v2_renew, has_v2_api),
+    # etcd 3.5 fails this request with an internal error.
+    Case("v2-renew-directory", Data("children of a directory with a TTL", 100, v2_fill_expiring), v2_renew,
+         lambda release: is_older(release, "3.5")),
     Case("v2-watches", Data("watches", 50), v2_watches, has_v2_api),
 ]

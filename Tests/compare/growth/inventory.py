@@ -26,6 +26,7 @@ OMITTED = {
         user certificate, user grant-role, user revoke-role, role add, role delete, role grant-permission,
         role revoke-permission, authority rotate, Enrollment/Join, console status, console backup, console top""",
     "it is another name of a measured command": "snapshot restore, snapshot status, martletutl snapshot hashkv",
+    "`standby promote` calls it, but the metrics do not show that": "Standby/Promote",
     "it is a benchmark with fixed sizes": "check",
 }
 
