@@ -100,9 +100,10 @@ extension LeaseRegistry {
     var remainingCount: Int = withState { Int($0[slot].keyCount) }
     let keys = LeaseKeys(capacity: remainingCount)
     while remainingCount > 0 {
-      withState { $0.keys.detach(from: slot, countMax: Self.stepKeysMax, into: keys, &$0.slots) }
-      remainingCount -= Self.stepKeysMax
-      if remainingCount > 0 { progress(Self.stepKeysMax) }
+      let count: Int = min(remainingCount, Self.stepKeysMax)
+      withState { $0.keys.detach(from: slot, countMax: count, into: keys, &$0.slots) }
+      remainingCount -= count
+      progress(count)
     }
     withState { $0.shrinkIfSparse() }
     return keys
