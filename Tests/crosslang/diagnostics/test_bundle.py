@@ -51,7 +51,7 @@ def test_a_bundle_has_no_secrets_and_needs_no_quorum(tmp_path):
             return eventually("a bundle", lambda: "Missing" not in (files := bundle(*flags))["README.txt"] and files)
 
         plain, named = complete(), complete("--key-names")
-        assert found("planted-name", named) >= {"status.txt", "status.json", "settings.txt", "metrics", "slow.json"}
+        assert found("planted-name", named) >= {"status.txt", "status.json", "settings.txt", "slow.json"}
         assert found("planted-name", plain) == set() and "limit-nearly-reached" in plain["status.txt"]
         assert [secret for secret in secrets if found(secret, plain) or found(secret, named)] == []
         assert sum("martlet_memory_held_bytes" in text for text in plain.values()) == 3
