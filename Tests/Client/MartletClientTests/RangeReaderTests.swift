@@ -12,9 +12,13 @@ enum KeyNames: CaseIterable {
   func key(_ number: Int) -> [UInt8] {
     switch self {
     case .decimal: Array("key-\(1_000_000 + number)".utf8)
-    case .hashed: Array(String(0x1000_0000 + number * 9973 + number * number % 9973, radix: 16).utf8)
+    case .hashed:
+      Array(String(0x1000_0000 + number * 9973 + number * number % 9973, radix: 16).utf8)
     case .kubernetes:
-      Array("/registry/\(number < 9000 ? "leases" : "pods")/ns-\(10000 + number / 70)/web-\(100 + number % 70)".utf8)
+      Array(
+        "/registry/\(number < 9000 ? "leases" : "pods")/ns-\(10000 + number / 70)/web-\(100 + number % 70)"
+          .utf8
+      )
     case .binary: Self.bytes(number)
     case .highBytes: Self.bytes(number - 1_000_000)
     case .longPrefix: Array(repeating: 97, count: 150) + Array(String(1_000_000 + number).utf8)
@@ -158,7 +162,8 @@ private final class CountingServer: RangeSource {
 
   /// Each case has about 600 large values.
   @Test(arguments: [(2000, 600), (700, 210), (40, 12)])
-  func piecesStaySmallWhenLargeValuesFollowSmallOnes(smallCount: Int, largeCount: Int) async throws {
+  func piecesStaySmallWhenLargeValuesFollowSmallOnes(smallCount: Int, largeCount: Int) async throws
+  {
     let large = [UInt8](repeating: 1, count: 1 << 20)
     let server = CountingServer(.binary, keyCount: 2600) { number in
       number % (smallCount + largeCount) < smallCount ? [1] : large
