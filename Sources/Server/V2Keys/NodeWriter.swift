@@ -44,10 +44,11 @@ struct NodeWriter: Sendable {
     _ request: KeysRequest,
     _ lease: NodeLease
   ) async throws(KeysError) -> KeysEvent {
-    if request.isPlainSet, let event = try await set(request, lease) { return event }
     // The last name that was found to be taken: names may be ahead of the index.
     var lastName: Int64 = 0
     for _ in 0..<Self.attemptsMax {
+      // A concurrent request may have created the directory. Unlike `make`, this cannot lose against other writers of the file.
+      if request.isPlainSet, let event = try await set(request, lease) { return event }
       if request.method == .post {
         var place = try await calls.locate(request.path.child([UInt8(ascii: "0")]))
         place.become(names.next(after: max(place.revision, lastName)))

@@ -58,6 +58,16 @@ def test_a_key_in_a_new_or_expiring_directory_takes_one_sync(member):
         assert 20 <= syncs(member) - before < 30
 
 
+def test_concurrent_sets_of_a_key_in_a_new_directory_are_repeated_at_most_once(member):
+    session = Session(member)
+    status = session.stubs.MaintenanceStub(session.channel).Status
+    before = session.call(status, session.pb.StatusRequest()).raftIndex
+    with concurrent.futures.ThreadPoolExecutor(32) as pool:
+        for directory in range(3):
+            list(pool.map(lambda value, path=f"/{directory}/key": write(member, path, value=value), range(64)))
+    assert session.call(status, session.pb.StatusRequest()).raftIndex - before < 3 * (64 + 32) + 20
+
+
 def test_the_nodes_of_a_renewed_directory_share_syncs(member):
     write(member, "/d", dir="true", ttl=1000)
     fill(member, "/d", 300)
