@@ -216,8 +216,9 @@ def test_pruning_turns_the_backup_and_the_audit_log_off_only_by_force(tmp_path):
         admin = Administrator(member, tmp_path)
         for name, value in (("backup-url", f"file://{tmp_path}/backup"), ("audit-log", "audit.log")):
             admin.ctl("setting", "set", name, value)
-            for flags in (["--dry-run"], []):
-                assert f"lacks the setting {name}" in admin.apply("settings: {}", "--prune", *flags, code=1).stderr
+            for flags, code in ((["--dry-run"], DRIFT), ([], 1)):
+                errors = admin.apply("settings: {}", "--prune", *flags, code=code).stderr
+                assert f"lacks the setting {name}" in errors and "needs --force" in errors
             admin.apply("settings: {}")
             admin.apply("users: {}", "--prune")
             admin.apply(f"settings: {{{name}: '{value}', backup-retention: 9d}}", "--prune")
@@ -227,14 +228,19 @@ def test_pruning_turns_the_backup_and_the_audit_log_off_only_by_force(tmp_path):
             assert admin.export()["settings"] == {}
 
 
-def test_the_plan_names_the_certificates_that_it_revokes(tmp_path):
+def test_pruning_revokes_certificates_only_by_force(tmp_path):
     with ManagedCluster(1) as cluster:
         cluster.eventually("status", "--wait=60s")
         cluster.ctl("apply", "-", stdin="users: {shop-api: , other: }")
         issue(cluster, "shop-api", tmp_path)
-        done = cluster.ctl("apply", "--prune", "--dry-run", "-", stdin="users: {shop_api: }", check=False)
-        assert done.returncode == DRIFT
-        assert done.stderr == "Warning: deleting user shop-api permanently revokes 1 valid certificate, even if the user is added again\n"
+        before = cluster.ctl("cluster", "export").stdout
+        for flags, code in ((["--dry-run"], DRIFT), ([], 1)):
+            done = cluster.ctl("apply", "--prune", *flags, "-", stdin="users: {shop_api: }", check=False)
+            assert done.returncode == code and "needs --force" in done.stderr
+            assert "deleting user shop-api permanently revokes 1 valid certificate," in done.stderr
+        assert cluster.ctl("cluster", "export").stdout == before
+        assert "1 removed" in cluster.ctl("apply", "--prune", "-", stdin="users: {shop-api: }").stdout
+        assert "1 removed" in cluster.ctl("apply", "--prune", "--force", "-", stdin="users: {}").stdout
 
 
 def test_a_user_without_the_root_role_can_neither_export_nor_compare_passwords(admin):

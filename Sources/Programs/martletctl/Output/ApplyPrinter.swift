@@ -25,16 +25,6 @@ struct ApplyPrinter {
     return failure
   }
 
-  /// `counts` has the number of valid certificates of each user who is deleted.
-  static func warn(ofRevocations counts: [Name: Int]) {
-    for (user, count) in counts.sorted(by: { $0.key < $1.key }) {
-      Streams.warn(
-        "Warning: deleting user \(user) permanently revokes \(count) valid certificate\(count == 1 ? "" : "s"), "
-          + "even if the user is added again"
-      )
-    }
-  }
-
   func printPlan() {
     for user in review.spared {
       Streams.warn("Warning: user \(user) is kept with the root role, to prevent a lockout")

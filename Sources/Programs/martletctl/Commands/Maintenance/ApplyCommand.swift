@@ -17,7 +17,7 @@ struct ApplyCommand {
         "force",
         .bool,
         "",
-        "Change settings even if that is unusual, or a member cannot use them"
+        "Skip the checks of settings, and prune the backup, the audit log and users with valid certificates"
       ),
       Flag("prune", .bool, "", "Remove what the file's sections lack, except root and the caller"),
     ],
@@ -90,11 +90,20 @@ struct ApplyCommand {
     if !isForced { try await checkSettings(of: review.plan, file) }
     let printer = ApplyPrinter(review, format: invocation.format)
     printer.printPlan()
-    ApplyPrinter.warn(ofRevocations: try await reader.validCertificates(deletedBy: review.plan))
+    let losses: [String] = try await losses(of: review.plan)
+    for loss in losses { Streams.warn("Warning: \(loss)") }
+    let needsForce: Bool = !losses.isEmpty && !isForced
     guard !invocation.flags.bool("dry-run") else {
+      if needsForce { Streams.warn("Warning: applying this plan needs --force") }
       printer.printResult(isApplied: false)
       if review.plan.stages.isEmpty { return }
       throw Failure(.drift, nil)
+    }
+    guard !needsForce else {
+      throw Failure(.error, "nothing was changed, because this plan needs --force")
+        .adding(
+          "correct the file, or first remove these items with `user delete` or `setting unset`"
+        )
     }
     if !review.plan.stages.isEmpty {
       try await execute(review.plan)
@@ -108,17 +117,24 @@ struct ApplyCommand {
     printer.printResult(isApplied: true)
   }
 
+  /// The effects of pruning that a revert of the file does not undo. A misspelled name or a forgotten setting would cause them.
+  private func losses(of plan: Plan) async throws -> [String] {
+    let settings: [String] = Self.protections.filter { plan.settings[$0.key] == .some(nil) }
+      .map { setting, effect in
+        "\(name) lacks the setting \(setting), so --prune turns off \(effect)"
+      }
+    let users: [String] = try await reader.validCertificates(deletedBy: plan)
+      .sorted { $0.key < $1.key }
+      .map { user, count in
+        "deleting user \(user) permanently revokes \(count) valid certificate\(count == 1 ? "" : "s"), "
+          + "even if the user is added again"
+      }
+    return settings + users
+  }
+
   /// The safeguards of `setting set`, and the members' checks.
   private func checkSettings(of plan: Plan, _ file: ClusterFile) async throws {
     let settings: [String: String?] = plan.settings
-    // A setting that was made by hand is easily forgotten in the file.
-    for (setting, effect) in Self.protections where settings[setting] == .some(nil) {
-      throw Failure(
-        .error,
-        "\(name) lacks the setting \(setting), so --prune would turn off \(effect)",
-        detail: "add the setting to the file, or run `martletctl setting unset \(setting)` first"
-      )
-    }
     for case (let setting, let value?) in settings.sorted(by: { $0.key < $1.key }) {
       do {
         try await SettingCommands.check(
