@@ -1,6 +1,7 @@
 import MartletBase
 import MartletMVCC
 import MartletProto
+import MartletSimulatedDisks
 import MartletStorage
 import Testing
 
@@ -110,6 +111,21 @@ struct RangeCompactionTests {
     harness.store.revokePins()
     try harness.finishCompaction()
     #expect(harness.store.statistics.compactedKeys == 94 && !harness.store.isRemoving)
+    #expect(try harness.next(other, bytesMax: 1 << 20).0.kvs.map(\.modRevision) == [2])
+    #expect(throws: StoreError.compacted) { try harness.next(own, bytesMax: 1 << 20) }
+  }
+
+  @Test func anInstalledRangeCompactionEndsOnlyTheReadsOfItsKeys() throws {
+    let harness = try filled()
+    let other = try harness.cursor(Pb.RangeRequest(key: [97], rangeEnd: [98], revision: 2))
+    let own = try harness.cursor(Pb.RangeRequest(key: [109], rangeEnd: [110], revision: 50))
+    let leader = try filled()
+    compactRange(leader, at: 100)
+    try leader.finishCompaction()
+    try leader.flush()
+    harness.disk.setContent(leader.disk.content(at: "db"), at: "copy")
+    let copy = MemoryStorage(disk: harness.disk, path: "copy")
+    try harness.store.install(StoreContent(reading: copy, leases: nil), from: "copy") {}
     #expect(try harness.next(other, bytesMax: 1 << 20).0.kvs.map(\.modRevision) == [2])
     #expect(throws: StoreError.compacted) { try harness.next(own, bytesMax: 1 << 20) }
   }

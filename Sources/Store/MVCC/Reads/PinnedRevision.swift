@@ -15,6 +15,8 @@ final class PinnedRevision {
   private var pin: RevisionPin?
   /// The store's when what was read so far was read.
   private var generation: Int
+  /// The keys that are read, in the form of a request.
+  private var keys: (key: [UInt8], rangeEnd: [UInt8])?
 
   /// `pin` must hold `wanted`, which was there when the store had `generation`.
   init(
@@ -35,6 +37,7 @@ final class PinnedRevision {
 
   /// See `RevisionPin.narrow`. No other read may share the pin.
   func narrow(to key: [UInt8], _ rangeEnd: [UInt8]) {
+    keys = (key, rangeEnd)
     pin?.narrow(to: key, rangeEnd)
   }
 
@@ -81,9 +84,17 @@ final class PinnedRevision {
     guard isInterrupted else { return }
     store.lock.lockForReading()
     defer { store.lock.unlock() }
-    guard wanted >= store.compacted else { throw .compacted }
-    guard wanted >= store.rangeCompactions.oldestRevision(of: .all) else { throw .compacted }
+    guard wanted >= store.compacted, wanted >= oldestRevisionOfKeys else { throw .compacted }
     generation = store.generation
+  }
+
+  private var oldestRevisionOfKeys: Int64 {
+    guard let (key, rangeEnd) = keys else { return store.rangeCompactions.oldestRevision(of: .all) }
+    return key.withUnsafeBytes { key in
+      rangeEnd.withUnsafeBytes { end in
+        store.rangeCompactions.oldestRevision(of: KeySpan(key: key, rangeEnd: end))
+      }
+    }
   }
 }
 
