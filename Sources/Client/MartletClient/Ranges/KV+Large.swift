@@ -64,7 +64,7 @@ public struct RangePages: AsyncSequence, Sendable {
     init(_ pages: RangePages) {
       self.pages = pages
       let request: Etcdserverpb.RangeRequest = pages.options.request(pages.range, pages.kv.scope)
-      reader = RangeReader(pages.kv, request, firstKeys: pages.pageKeyCount)
+      reader = RangeReader(KVSource(kv: pages.kv), request, firstKeys: pages.pageKeyCount)
     }
 
     public mutating func next() async throws -> RangeResult? {
@@ -117,7 +117,8 @@ public struct RangeStream: AsyncSequence, Sendable {
 
     init(_ stream: RangeStream) {
       self.stream = stream
-      reader = RangeReader(stream.kv, stream.options.request(stream.range, stream.kv.scope))
+      let request: Etcdserverpb.RangeRequest = stream.options.request(stream.range, stream.kv.scope)
+      reader = RangeReader(KVSource(kv: stream.kv), request)
     }
 
     public mutating func next() async throws -> KeyValue? {

@@ -16,23 +16,26 @@ package protocol RangeSource: Sendable {
   var streaming: KV? { get }
 }
 
-extension KV: RangeSource {
-  package func page<Piece: RangePiece>(
+/// The library's source. `KV` itself must not conform: modules outside this package cannot load the protocol's types.
+struct KVSource: RangeSource {
+  let kv: KV
+
+  var streaming: KV? { kv }
+
+  func page<Piece: RangePiece>(
     _ request: Etcdserverpb.RangeRequest,
     bytesMax: Int
   ) async throws(ClientError) -> Piece {
-    try await scope.call("KV/Range", .read) { attempt async throws(RPCError) in
+    try await kv.scope.call("KV/Range", .read) { attempt async throws(RPCError) in
       var options: CallOptions = attempt.options
       options.responseBytesMax = bytesMax
       return try await attempt.client.unary("/etcdserverpb.KV/Range", request, options: options)
     }
   }
 
-  package func counts(
-    _ requests: [Etcdserverpb.RangeRequest]
-  ) async throws(ClientError) -> [Int64] {
+  func counts(_ requests: [Etcdserverpb.RangeRequest]) async throws(ClientError) -> [Int64] {
     let txn = Etcdserverpb.TxnRequest(success: requests.map { .init(request: .requestRange($0)) })
-    let response = try await scope.call("KV/Txn", .read) { attempt async throws(RPCError) in
+    let response = try await kv.scope.call("KV/Txn", .read) { attempt async throws(RPCError) in
       try await KVClient(attempt.client).txn(txn, options: attempt.options)
     }
     return response.responses.compactMap { operation in
@@ -40,9 +43,9 @@ extension KV: RangeSource {
       return range.count
     }
   }
+}
 
-  package var streaming: KV? { self }
-
+extension KV {
   /// Calls `KV/RangeStream`. A message above `bytesMax` ends the stream.
   func openStream<Piece: RangePiece>(
     _ request: Etcdserverpb.RangeRequest,
