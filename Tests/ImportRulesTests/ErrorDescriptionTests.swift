@@ -8,8 +8,8 @@ import Testing
   /// Errors that never leave their file or are converted by their only caller, as `target/Name`.
   static let confined: Set<String> = [
     "BoltFile/BoltMeta.ValidationError", "Services/ClientSnapshot.Failure",
-    "Replica/HashArbiter.Objection", "Simulation/RecordedHistory.WordFault",
-    "Storage/LMDBStatusError", "Watch/WriteFailure",
+    "KeyTools/EntryReader.NoKeys", "Replica/HashArbiter.Objection",
+    "Simulation/RecordedHistory.WordFault", "Storage/LMDBStatusError", "Watch/WriteFailure",
   ]
 
   /// The types that a source file declares or extends, by their qualified names, with the protocols that it lists.
