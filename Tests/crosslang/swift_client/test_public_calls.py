@@ -57,7 +57,6 @@ def test_every_call_with_the_least_rights(tmp_path):
         cluster.ctl("authority", "recovery-key", str(key))
         cluster.ctl("put", "other", "secret", "--ttl=3600")
         cluster.ctl("put", "app/data/a", "1", "--ttl=3600")
-        # While this key has a lease, only root may list the leases.
         cluster.ctl("put", "other", "later", "--ignore-lease")
 
         def wrong_outcomes(user, member, selection):

@@ -102,7 +102,7 @@ extension PublicCalls {
       try await maintenance.moveLeader(to: member, asking: client.endpoints[0])
     }
     await call("KV.compact", .root, .write) { try await client.kv.compact(to: 1) }
-    await call("Leases.list", .root) { _ = try await client.leases.list() }
+    await call("Leases.list") { _ = try await client.leases.list() }
     await call("ClusterLimits.list") { _ = try await client.limits.list() }
     await call("ClusterLimits.set", .root, .write) {
       try await client.limits.set(prefix: "app/", keys: 1)
