@@ -188,7 +188,7 @@ def limit_other_team(member: CountedMember, client: Client) -> None:
 
 
 def count_user_requests() -> Iterator[Count]:
-    """Of a user without limits: first in a cluster that has none, then beside a team that has all kinds."""
+    """Of a user without limits: first in a cluster that has none, then alongside a team that has all kinds."""
     with (CountedMember([*RARE_TIMERS, "--bcrypt-cost=4"]) as member,
           grpc.insecure_channel(member.endpoint, CHANNEL_OPTIONS) as channel):
         client = Client(channel)

@@ -107,7 +107,7 @@ final class WitnessFile<Files: FileSystem> {
     witness.isVolatile = !files.isDurable
     buffer.removeAll()
     witness.encode(into: &buffer)
-    // The buffer has room for the second copy, so the first one does not move.
+    // The buffer has capacity for the second copy, so the first one does not move.
     buffer.append(buffer.bytes)
     try LogError.wrapping(files.write(handle.file, buffer.bytes, at: Self.offset))
     if before?.term != witness.term || before?.vote != witness.vote

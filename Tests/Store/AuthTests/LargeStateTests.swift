@@ -63,7 +63,7 @@ import Testing
       let holders: [String] = model.rolesByUser.filter { $0.value.contains(role) }.keys.sorted()
       #expect(state.users(withRole: bytes(role)).map(text) == holders)
     }
-    // Decoding counts the memory and builds the index anew, in other chunks.
+    // Decoding counts the memory and builds the index from scratch, in other chunks.
     #expect(try AuthState(decoding: state.encoded()) == state)
   }
 

@@ -182,7 +182,7 @@ package struct UndoWriter {
       present[$0]?.modRevision ?? 0 != batch[$0].modRevision
     }
     let compared: [Int] = changed.filter { present[$0] != nil && batch[$0].action != .delete }
-    // One read for each key, because the present values together may be much larger than the planned ones.
+    // One read for each key, because the current values together may be much larger than the planned ones.
     let areEqual: [Bool] = try await Concurrency.map(compared, atOnce: Self.valuesInFlightMax) {
       [connection = connection.withoutWaitingForRate] index in
       let whole = try await connection.range(.init(key: batch[index].key)).kvs.first

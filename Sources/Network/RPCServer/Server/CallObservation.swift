@@ -43,7 +43,7 @@ extension RPCServerLoop {
   }
 
   /// Begins a batch of answers that another thread has handed over. `flush` must follow in the same tick: it sends
-  /// the answers, and until then the clock is read only once for all calls that end.
+  /// the responses, and until then the clock is read only once for all calls that end.
   package func beginBatch() {
     batchTime = clock()
   }
